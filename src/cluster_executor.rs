@@ -49,12 +49,26 @@ impl ClusterExecutor {
         let route = match side_files::gitops(&wiring.config, cluster)? {
             None => ClusterRoute::Direct(direct),
             Some(settings) => {
-                let git = GitOpsExecutor::open(&settings, &name, &wiring.data(&format!("git-{name}"))?, wiring.now())?;
-                ClusterRoute::Routed(Box::new(Routed::new(direct, git, Routes::of(&settings, &name))))
+                let git = GitOpsExecutor::open(
+                    &settings,
+                    &name,
+                    &wiring.data(&format!("git-{name}"))?,
+                    wiring.now(),
+                )?;
+                ClusterRoute::Routed(Box::new(Routed::new(
+                    direct,
+                    git,
+                    Routes::of(&settings, &name),
+                )))
             }
         };
-        let clouds = side_files::clouds(&wiring.config, cluster)?.map(|settings| CloudExecutor::new(&name, &settings)).transpose()?;
-        Ok(Self { cluster: route, clouds })
+        let clouds = side_files::clouds(&wiring.config, cluster)?
+            .map(|settings| CloudExecutor::new(&name, &settings))
+            .transpose()?;
+        Ok(Self {
+            cluster: route,
+            clouds,
+        })
     }
 
     /// Returns a watch on the delivery from git to the cluster. `None` if no namespace is changed
@@ -72,11 +86,23 @@ impl RemediationExecutor for ClusterExecutor {
         dispatch!(self, work, executor => executor.prepare(work).await)
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(
+        &self,
+        claimed: &ClaimedAction,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Receipt> {
         dispatch!(self, claimed.work(), executor => executor.execute(claimed, before, now).await)
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(
+        &self,
+        entry: &EntryId,
+        token: FencingToken,
+        work: &Work,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Proof> {
         dispatch!(self, work, executor => executor.prove(entry, token, work, before, now).await)
     }
 

@@ -16,8 +16,17 @@ pub fn load(path: &Path) -> anyhow::Result<Config> {
     let config = parse(path)?;
     let problems = config.problems();
     if let Some(first) = problems.first() {
-        let line = line_of(&picket_files::read_text(path)?, &first.key).map(|n| format!(" line {n}:")).unwrap_or_default();
-        let more = if problems.len() > 1 { format!(" (and {} more: `picket config validate`)", problems.len() - 1) } else { String::new() };
+        let line = line_of(&picket_files::read_text(path)?, &first.key)
+            .map(|n| format!(" line {n}:"))
+            .unwrap_or_default();
+        let more = if problems.len() > 1 {
+            format!(
+                " (and {} more: `picket config validate`)",
+                problems.len() - 1
+            )
+        } else {
+            String::new()
+        };
         bail!("{}:{line} {first}{more}", path.display());
     }
     Ok(config)
@@ -38,25 +47,38 @@ pub fn parse(path: &Path) -> anyhow::Result<Config> {
 pub fn parse_side_file<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     let text = substitute(&text_of(path)?, |name| std::env::var(name).ok());
     // The parser's message also quotes the lines around the error, which may contain secrets.
-    let explained = |error: serde_saphyr::Error| anyhow::anyhow!("{}", first_line(&error.to_string()));
-    serde_saphyr::from_str(&text).map_err(explained).with_context(|| path.display().to_string())
+    let explained =
+        |error: serde_saphyr::Error| anyhow::anyhow!("{}", first_line(&error.to_string()));
+    serde_saphyr::from_str(&text)
+        .map_err(explained)
+        .with_context(|| path.display().to_string())
 }
 
 fn first_line(error: &str) -> &str {
-    error.lines().next().unwrap_or(error).trim_start_matches("error: ")
+    error
+        .lines()
+        .next()
+        .unwrap_or(error)
+        .trim_start_matches("error: ")
 }
 
 fn text_of(path: &Path) -> anyhow::Result<String> {
-    let size = std::fs::metadata(path).with_context(|| format!("{}: cannot be read", path.display()))?.len();
+    let size = std::fs::metadata(path)
+        .with_context(|| format!("{}: cannot be read", path.display()))?
+        .len();
     if size > FILE_BYTES_MAX {
-        bail!("{}: {size} bytes, at most {FILE_BYTES_MAX} are read", path.display());
+        bail!(
+            "{}: {size} bytes, at most {FILE_BYTES_MAX} are read",
+            path.display()
+        );
     }
     picket_files::read_text(path).with_context(|| format!("{}: cannot be read", path.display()))
 }
 
 fn parse_text(text: &str) -> anyhow::Result<Config> {
     let text = substitute(text, |name| std::env::var(name).ok());
-    serde_saphyr::from_str(&text).map_err(|error| anyhow::anyhow!("{}", explain(&error.to_string(), &text)))
+    serde_saphyr::from_str(&text)
+        .map_err(|error| anyhow::anyhow!("{}", explain(&error.to_string(), &text)))
 }
 
 /// Replaces `${NAME}` by the variable's value. An unset variable becomes empty text, which switches
@@ -74,7 +96,12 @@ fn substitute(text: &str, variable: impl Fn(&str) -> Option<String>) -> String {
         // A quote or line break in the value could change the structure of the document. Therefore
         // it is escaped as inside double quotes.
         let value = variable(name).unwrap_or_default();
-        out.push_str(&value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"));
+        out.push_str(
+            &value
+                .replace('\\', "\\\\")
+                .replace('"', "\\\"")
+                .replace('\n', "\\n"),
+        );
         rest = tail;
     }
     out.push_str(rest);
@@ -83,34 +110,80 @@ fn substitute(text: &str, variable: impl Fn(&str) -> Option<String>) -> String {
 
 /// Maps the parser's messages, which use Rust terms, to messages for users.
 const MEANINGS: [(&str, &str); 2] = [
-    ("cannot deserialize null into string; use Option<String>", "the key has no value; write \"\" for an empty text"),
-    ("expected mapping start", "a section needs keys, each indented on a line of its own; remove the section if it has none"),
+    (
+        "cannot deserialize null into string; use Option<String>",
+        "the key has no value; write \"\" for an empty text",
+    ),
+    (
+        "expected mapping start",
+        "a section needs keys, each indented on a line of its own; remove the section if it has \
+         none",
+    ),
 ];
 
 /// Explains an error. For an unknown key, it gives the line and the most similar known key.
 fn explain(error: &str, text: &str) -> String {
     let first = first_line(error);
-    let first = MEANINGS.iter().fold(first.to_owned(), |message, (parser, meaning)| message.replace(parser, meaning));
-    let Some((unknown, rest)) = error.split("unknown field `").nth(1).and_then(|rest| rest.split_once('`')) else { return first };
-    let here = rest.lines().next().unwrap_or_default().split('`').skip(1).step_by(2).map(ToOwned::to_owned);
-    let at = line_of_unknown(&first, text, unknown).map(|n| format!("line {n}: ")).unwrap_or_default();
-    let everywhere = known_keys();
-    let nearest = |keys: &mut dyn Iterator<Item = String>| keys.min_by_key(|known| distance(unknown, known));
-    let hint = match nearest(&mut here.filter(|known| distance(unknown, known) <= unknown.len() / 3)) {
-        Some(known) => format!("; the nearest known key is `{known}`"),
-        None if everywhere.iter().any(|known| known == unknown) => "; that key belongs elsewhere (`picket config schema`)".to_owned(),
-        None => nearest(&mut everywhere.into_iter()).map(|known| format!("; the nearest known key is `{known}`")).unwrap_or_default(),
+    let first = MEANINGS
+        .iter()
+        .fold(first.to_owned(), |message, (parser, meaning)| {
+            message.replace(parser, meaning)
+        });
+    let Some((unknown, rest)) = error
+        .split("unknown field `")
+        .nth(1)
+        .and_then(|rest| rest.split_once('`'))
+    else {
+        return first;
     };
+    let here = rest
+        .lines()
+        .next()
+        .unwrap_or_default()
+        .split('`')
+        .skip(1)
+        .step_by(2)
+        .map(ToOwned::to_owned);
+    let at = line_of_unknown(&first, text, unknown)
+        .map(|n| format!("line {n}: "))
+        .unwrap_or_default();
+    let everywhere = known_keys();
+    let nearest =
+        |keys: &mut dyn Iterator<Item = String>| keys.min_by_key(|known| distance(unknown, known));
+    let hint =
+        match nearest(&mut here.filter(|known| distance(unknown, known) <= unknown.len() / 3)) {
+            Some(known) => format!("; the nearest known key is `{known}`"),
+            None if everywhere.iter().any(|known| known == unknown) => {
+                "; that key belongs elsewhere (`picket config schema`)".to_owned()
+            }
+            None => nearest(&mut everywhere.into_iter())
+                .map(|known| format!("; the nearest known key is `{known}`"))
+                .unwrap_or_default(),
+        };
     format!("{at}unknown key `{unknown}`{hint}")
 }
 
 /// Returns the line of an unknown key. The parser reports the position of the key, or of the
 /// mapping that contains it.
 fn line_of_unknown(error: &str, text: &str, unknown: &str) -> Option<usize> {
-    let digits = error.split("line ").nth(1)?.split(|c: char| !c.is_ascii_digit()).next()?;
+    let digits = error
+        .split("line ")
+        .nth(1)?
+        .split(|c: char| !c.is_ascii_digit())
+        .next()?;
     let from = digits.parse::<usize>().ok()?.max(1);
-    let is_it = |line: &str| line.trim_start().trim_start_matches("- ").trim_start_matches('"').starts_with(unknown);
-    text.lines().enumerate().skip(from - 1).find(|(_, line)| is_it(line)).map(|(index, _)| index + 1).or(Some(from))
+    let is_it = |line: &str| {
+        line.trim_start()
+            .trim_start_matches("- ")
+            .trim_start_matches('"')
+            .starts_with(unknown)
+    };
+    text.lines()
+        .enumerate()
+        .skip(from - 1)
+        .find(|(_, line)| is_it(line))
+        .map(|(index, _)| index + 1)
+        .or(Some(from))
 }
 
 /// Returns all keys of the configuration, taken from its schema.
@@ -155,7 +228,11 @@ pub fn line_of(text: &str, key: &str) -> Option<usize> {
     let mut parts = key.split('.').filter(|part| part.parse::<usize>().is_err());
     let mut wanted = parts.next()?;
     for (number, line) in text.lines().enumerate() {
-        let key = line.trim_start().trim_start_matches("- ").trim_start_matches('"').strip_prefix(wanted);
+        let key = line
+            .trim_start()
+            .trim_start_matches("- ")
+            .trim_start_matches('"')
+            .strip_prefix(wanted);
         if key.is_some_and(|rest| rest.trim_start_matches('"').starts_with(':')) {
             match parts.next() {
                 Some(next) => wanted = next,
@@ -172,40 +249,66 @@ mod tests {
 
     #[test]
     fn unknown_key_reports_line_and_suggestion() {
-        let error = parse_text("safety:\n  policies:\n    cooldown_window_minuts: 5\n").unwrap_err().to_string();
-        assert_eq!(error, "line 3: unknown key `cooldown_window_minuts`; the nearest known key is `cooldown_window_minutes`");
+        let error = parse_text("safety:\n  policies:\n    cooldown_window_minuts: 5\n")
+            .unwrap_err()
+            .to_string();
+        assert_eq!(
+            error,
+            "line 3: unknown key `cooldown_window_minuts`; the nearest known key is \
+             `cooldown_window_minutes`"
+        );
     }
 
     #[test]
     fn misplaced_key_reports_line() {
         let text = "orchestration:\n  distributed_locks:\n    ttl_seconds: 60\ndiagnostics:\n  ttl_seconds: 5\n";
         let error = parse_text(text).unwrap_err().to_string();
-        assert_eq!(error, "line 5: unknown key `ttl_seconds`; that key belongs elsewhere (`picket config schema`)");
+        assert_eq!(
+            error,
+            "line 5: unknown key `ttl_seconds`; that key belongs elsewhere (`picket config \
+             schema`)"
+        );
     }
 
     #[test]
     fn invalid_value_reports_line() {
-        let error = parse_text("detection:\n  baseline_window: \"15 parsecs\"\n").unwrap_err().to_string();
-        assert!(error.contains("15 parsecs") && error.contains('2'), "{error}");
+        let error = parse_text("detection:\n  baseline_window: \"15 parsecs\"\n")
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("15 parsecs") && error.contains('2'),
+            "{error}"
+        );
     }
 
     #[test]
     fn explains_empty_key_or_section() {
-        for (text, meaning) in [("mesh:\n  data_dir:\n", "write \"\" for an empty text"), ("mesh:\ngateway: {}\n", "remove the section")] {
+        for (text, meaning) in [
+            ("mesh:\n  data_dir:\n", "write \"\" for an empty text"),
+            ("mesh:\ngateway: {}\n", "remove the section"),
+        ] {
             let error = parse_text(text).unwrap_err().to_string();
-            assert!(error.starts_with("line ") && error.contains(meaning), "{error}");
+            assert!(
+                error.starts_with("line ") && error.contains(meaning),
+                "{error}"
+            );
         }
     }
 
     #[test]
     fn substitutes_and_escapes_variables() {
-        let text = substitute("a: \"${X}\"\nb: \"${Y}\"", |name| (name == "X").then(|| "1\"\nc: 2".to_owned()));
+        let text = substitute("a: \"${X}\"\nb: \"${Y}\"", |name| {
+            (name == "X").then(|| "1\"\nc: 2".to_owned())
+        });
         assert_eq!(text, "a: \"1\\\"\\nc: 2\"\nb: \"\"");
     }
 
     #[test]
     fn finds_line_of_key() {
         assert_eq!(line_of("a:\n  c: 1\nb:\n  c: 2\n", "b.c"), Some(4));
-        assert_eq!(line_of("{\n \"caps\": [\n  {\n   \"spaces\": 1\n", "caps.0.spaces"), Some(4));
+        assert_eq!(
+            line_of("{\n \"caps\": [\n  {\n   \"spaces\": 1\n", "caps.0.spaces"),
+            Some(4)
+        );
     }
 }

@@ -57,10 +57,26 @@ fn labels(command: &Command) -> (&'static str, &'static str) {
         Command::PostFacts { .. } => ("post_facts", ""),
         Command::PostChanges { .. } => ("post_changes", ""),
         Command::Claim { .. } => ("claim", ""),
-        Command::Report { report: Report::Applied { .. }, .. } => ("report", "applied"),
-        Command::Report { report: Report::NoEffect { .. }, .. } => ("report", "no_effect"),
-        Command::Report { report: Report::CannotTell { .. }, .. } => ("report", "cannot_tell"),
-        Command::ForeignEvidence { evidence, .. } => ("foreign_evidence", if evidence.agrees { "agrees" } else { "contradicts" }),
+        Command::Report {
+            report: Report::Applied { .. },
+            ..
+        } => ("report", "applied"),
+        Command::Report {
+            report: Report::NoEffect { .. },
+            ..
+        } => ("report", "no_effect"),
+        Command::Report {
+            report: Report::CannotTell { .. },
+            ..
+        } => ("report", "cannot_tell"),
+        Command::ForeignEvidence { evidence, .. } => (
+            "foreign_evidence",
+            if evidence.agrees {
+                "agrees"
+            } else {
+                "contradicts"
+            },
+        ),
         Command::Grade { outcome, .. } => ("grade", outcome.as_str()),
         Command::FenceRaised { .. } => ("fence_raised", ""),
         _ => ("other", ""),
@@ -68,7 +84,11 @@ fn labels(command: &Command) -> (&'static str, &'static str) {
 }
 
 impl<E: DiagnosticEngine> DiagnosticEngine for Counted<E> {
-    async fn diagnose(&self, incident: &Incident, context: &DiagnosisContext) -> PortResult<Diagnosis> {
+    async fn diagnose(
+        &self,
+        incident: &Incident,
+        context: &DiagnosisContext,
+    ) -> PortResult<Diagnosis> {
         let started = std::time::Instant::now();
         let diagnosis = self.0.diagnose(incident, context).await;
         metrics::histogram!("picket_diagnosis_seconds").record(started.elapsed().as_secs_f64());
@@ -101,7 +121,10 @@ mod tests {
 
     impl Notifier for UnavailablePager {
         async fn notify(&self, _: &str, _: &str) -> PortResult<()> {
-            Err(PortError::Unavailable { what: "the pager".into(), why: "away".into() })
+            Err(PortError::Unavailable {
+                what: "the pager".into(),
+                why: "away".into(),
+            })
         }
     }
 
@@ -110,7 +133,9 @@ mod tests {
 
     impl Coordinator for RefusingCoordinator {
         async fn submit(&self, _: RequestId, _: Command) -> PortResult<Answer> {
-            Ok(Answer::Refused { violations: Vec::new() })
+            Ok(Answer::Refused {
+                violations: Vec::new(),
+            })
         }
 
         async fn status(&self) -> PortResult<CoordinatorStatus> {
@@ -129,18 +154,38 @@ mod tests {
     #[test]
     fn counts_and_forwards_calls() {
         let recorder = PrometheusBuilder::new().build_recorder();
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap();
         metrics::with_local_recorder(&recorder, || {
             runtime.block_on(async {
-                let outcome = picket_core::outcome::Outcome::Regressed { why: "worse".into() };
-                let grade = Command::Grade { entry: "e-1".into(), observer_epoch: 1, outcome };
-                let answer = Counted(RefusingCoordinator).submit("r-1".into(), grade).await;
+                let outcome = picket_core::outcome::Outcome::Regressed {
+                    why: "worse".into(),
+                };
+                let grade = Command::Grade {
+                    entry: "e-1".into(),
+                    observer_epoch: 1,
+                    outcome,
+                };
+                let answer = Counted(RefusingCoordinator)
+                    .submit("r-1".into(), grade)
+                    .await;
                 assert!(matches!(answer, Ok(Answer::Refused { .. })));
-                assert!(Counted(UnavailablePager).notify("key", "text").await.is_err());
+                assert!(
+                    Counted(UnavailablePager)
+                        .notify("key", "text")
+                        .await
+                        .is_err()
+                );
             });
         });
         let message = recorder.handle().render();
-        let has = |line: &str| assert!(message.lines().any(|l| l == line), "{line} is not in\n{message}");
+        let has = |line: &str| {
+            assert!(
+                message.lines().any(|l| l == line),
+                "{line} is not in\n{message}"
+            )
+        };
         has("picket_commands_total{command=\"grade\",detail=\"regressed\",answer=\"refused\"} 1");
         has("picket_pages_total{result=\"failed\"} 1");
     }

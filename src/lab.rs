@@ -1,5 +1,5 @@
-//! The commands of `picket` that the program `picket-lab` runs. They simulate clusters and faults, so their code is not part of the
-//! program that watches and changes real clusters.
+//! The commands of `picket` that the program `picket-lab` runs. They simulate clusters and faults,
+//! so their code is not part of the program that watches and changes real clusters.
 
 use crate::programs::PICKET_LAB;
 use clap::Subcommand as _;
@@ -28,18 +28,26 @@ pub enum LabCommand {
 #[derive(Clone, Debug, clap::Args)]
 pub struct Arguments {
     /// Arguments to pass to `picket-lab`.
-    #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGUMENTS")]
+    #[arg(
+        trailing_var_arg = true,
+        allow_hyphen_values = true,
+        value_name = "ARGUMENTS"
+    )]
     _arguments: Vec<OsString>,
 }
 
-/// Returns true if the arguments ask for help on a command of `picket-lab`, as `picket help demo` does.
+/// Returns true if the arguments ask for help on a command of `picket-lab`, as `picket help demo`
+/// does.
 #[must_use]
 pub fn is_help(arguments: &[OsString]) -> bool {
-    let [help, command, ..] = arguments else { return false };
+    let [help, command, ..] = arguments else {
+        return false;
+    };
     help == "help" && command.to_str().is_some_and(LabCommand::has_subcommand)
 }
 
-/// Replaces this process with `picket-lab`, which gets all arguments of this one. Returns only if that fails, with the reason.
+/// Replaces this process with `picket-lab`, which gets all arguments of this one. Returns only if
+/// that fails, with the reason.
 #[must_use]
 pub fn start() -> anyhow::Error {
     let program = match PICKET_LAB.find() {
@@ -59,7 +67,8 @@ mod tests {
 
     #[test]
     fn forwards_help_only_for_lab_commands() {
-        let is_help = |words: &str| is_help(&words.split(' ').map(OsString::from).collect::<Vec<_>>());
+        let is_help =
+            |words: &str| is_help(&words.split(' ').map(OsString::from).collect::<Vec<_>>());
         assert!(is_help("help demo") && is_help("help eval scenarios"));
         assert!(!is_help("help") && !is_help("help doctor") && !is_help("demo help"));
     }

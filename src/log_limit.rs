@@ -49,7 +49,10 @@ pub struct LogLimit<M> {
 impl<M> LogLimit<M> {
     /// Creates a limit for the output to `inner`.
     pub fn new(inner: M) -> Self {
-        Self { inner, lines: Mutex::default() }
+        Self {
+            inner,
+            lines: Mutex::default(),
+        }
     }
 }
 
@@ -73,7 +76,14 @@ impl<'a, M: MakeWriter<'a>> MakeWriter<'a> for LogLimit<M> {
         }
         let now = Instant::now();
         let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
-        let next = lines.entry(line.callsite()).or_insert(LineCounter { since: now, written: 0, left_out: 0 }).next(now);
+        let next = lines
+            .entry(line.callsite())
+            .or_insert(LineCounter {
+                since: now,
+                written: 0,
+                left_out: 0,
+            })
+            .next(now);
         drop(lines);
         match next {
             None => OptionalWriter::none(),
@@ -109,7 +119,9 @@ mod tests {
     fn limits_only_library_warnings() {
         let written = LogBuffer::default();
         let out = written.clone();
-        let subscriber = tracing_subscriber::fmt().with_writer(LogLimit::new(move || out.clone())).finish();
+        let subscriber = tracing_subscriber::fmt()
+            .with_writer(LogLimit::new(move || out.clone()))
+            .finish();
         tracing::subscriber::with_default(subscriber, || {
             for n in 0..1000 {
                 tracing::warn!(target: "openraft::replication", n, "unreachable");
@@ -119,13 +131,20 @@ mod tests {
         });
         let text = String::from_utf8(written.0.lock().unwrap().clone()).unwrap();
         let count = |what: &str| text.lines().filter(|line| line.contains(what)).count();
-        assert_eq!([count("unreachable"), count("page"), count("progress")], [LINES_MAX as usize, 1000, 1000]);
+        assert_eq!(
+            [count("unreachable"), count("page"), count("progress")],
+            [LINES_MAX as usize, 1000, 1000]
+        );
     }
 
     #[test]
     fn resumes_after_window_and_counts_dropped_lines() {
         let began = Instant::now();
-        let mut lines = LineCounter { since: began, written: 0, left_out: 0 };
+        let mut lines = LineCounter {
+            since: began,
+            written: 0,
+            left_out: 0,
+        };
         let heard = (0..100).filter(|_| lines.next(began).is_some()).count();
         assert_eq!(heard, LINES_MAX as usize);
         assert_eq!(lines.next(began + WINDOW), Some(100 - u64::from(LINES_MAX)));

@@ -2,8 +2,8 @@
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    act, audit, backup, cluster, config, db, doctor, incident, kb, lease, member, model, openapi, phase, pki, policy, reference, replay,
-    shadow,
+    act, audit, backup, cluster, config, db, doctor, incident, kb, lease, member, model, openapi,
+    phase, pki, policy, reference, replay, shadow,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::OPERATOR;
@@ -14,7 +14,8 @@ use picket_core::ids::AgentKind;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// The system allocator takes a seventh of a busy coordinator's CPU time and retains freed memory. Huge pages would retain even more.
+/// The system allocator takes a seventh of a busy coordinator's CPU time and retains freed memory.
+/// Huge pages would retain even more.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -201,11 +202,16 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Gateway(options) => roles::gateway::run(&wiring()?, &options).await?,
         Command::Observer { cluster } => roles::observer::run(&wiring()?, &cluster).await?,
         Command::Agent { kind, replay } => {
-            let is_selected = |agent: &AgentKind| kind.as_ref().is_none_or(|kind| kind == agent.as_str());
+            let is_selected =
+                |agent: &AgentKind| kind.as_ref().is_none_or(|kind| kind == agent.as_str());
             let kinds: Vec<_> = AgentKind::ALL.into_iter().filter(is_selected).collect();
             roles::agent::run(&wiring()?, &kinds, replay).await?;
         }
-        Command::Coordinator { id, join, compressed_day_s } => roles::coordinator::run(&wiring()?, id, join, compressed_day_s).await?,
+        Command::Coordinator {
+            id,
+            join,
+            compressed_day_s,
+        } => roles::coordinator::run(&wiring()?, id, join, compressed_day_s).await?,
         Command::Actuator { cluster } => roles::actuator::run(&wiring()?, &cluster).await?,
         Command::Dashboard { person } => roles::dashboard::run(&wiring()?, &person).await?,
         Command::Bus { data, port } => roles::bus::run(data, port).await?,
@@ -229,7 +235,9 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Kb(command) => kb::run(wiring, &command).await?,
         Command::Replay(options) => replay::run(&options).await?,
         Command::Model(command) => model::run(&command).await?,
-        Command::Completion { shell } => clap_complete::generate(shell, &mut Cli::command(), "picket", &mut std::io::stdout()),
+        Command::Completion { shell } => {
+            clap_complete::generate(shell, &mut Cli::command(), "picket", &mut std::io::stdout())
+        }
         Command::Reference => print!("{}", reference::markdown(Cli::command())),
         Command::Lab(_) => return Err(lab::start()),
     }

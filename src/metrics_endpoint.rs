@@ -16,10 +16,14 @@ const UPKEEP: Duration = Duration::from_secs(5);
 /// # Errors
 /// Returns an error if the address cannot be used, or if metrics are already recorded.
 pub async fn serve(listen: SocketAddr) -> anyhow::Result<()> {
-    let handle = PrometheusBuilder::new().install_recorder().context("metrics are recorded already")?;
+    let handle = PrometheusBuilder::new()
+        .install_recorder()
+        .context("metrics are recorded already")?;
     let listener = tokio::net::TcpListener::bind(listen)
         .await
-        .with_context(|| format!("cannot serve metrics on {listen}; choose another --metrics-listen"))?;
+        .with_context(|| {
+            format!("cannot serve metrics on {listen}; choose another --metrics-listen")
+        })?;
     tracing::info!(address = %listener.local_addr()?, "metrics are served");
     let scraped = handle.clone();
     let router = Router::new().route("/metrics", get(async move || scraped.render()));

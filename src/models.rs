@@ -11,35 +11,59 @@ use std::time::Duration;
 
 /// Returns the models of an agent: the configured one, and the one for a second opinion. A model is
 /// left out with a warning if its provider needs a key that is not set. `variable` reads
-/// environment variables. `interval_ms` is the agent's interval in real time. It is subtracted from the
-/// deadline, because the agent only uses an answer at its next step.
+/// environment variables. `interval_ms` is the agent's interval in real time. It is subtracted from
+/// the deadline, because the agent only uses an answer at its next step.
 ///
 /// # Errors
 /// Returns an error if the file of a key or CA cannot be read, or if an address cannot be used.
-pub fn panel(config: &Config, interval_ms: u64, variable: impl Fn(&str) -> Option<String>) -> anyhow::Result<Panel<HttpModel>> {
+pub fn panel(
+    config: &Config,
+    interval_ms: u64,
+    variable: impl Fn(&str) -> Option<String>,
+) -> anyhow::Result<Panel<HttpModel>> {
     let settings = &config.diagnostics.models;
     let configured = || {
-        settings.prices.iter().map(|(name, p)| (name.as_str(), Price { input: p.input_usd_per_million, output: p.output_usd_per_million }))
+        settings.prices.iter().map(|(name, p)| {
+            (
+                name.as_str(),
+                Price {
+                    input: p.input_usd_per_million,
+                    output: p.output_usd_per_million,
+                },
+            )
+        })
     };
     let deadline_ms = u64::try_from(settings.deadline.ms()).unwrap_or_default();
-    let deadline = Duration::from_millis(deadline_ms.saturating_sub(interval_ms).max(deadline_ms / 2));
+    let deadline =
+        Duration::from_millis(deadline_ms.saturating_sub(interval_ms).max(deadline_ms / 2));
     let mut models = Vec::new();
     for (key, provider, model) in configured_models(config) {
-        let server = if provider == ReasonerProvider::Anthropic { &settings.anthropic } else { &settings.openai };
+        let server = if provider == ReasonerProvider::Anthropic {
+            &settings.anthropic
+        } else {
+            &settings.openai
+        };
         let api_key = ApiKey::read(server, provider, &variable)?;
         if api_key.is_none() && server.needs_key(provider) {
             let variable = server.key_variable(provider);
-            tracing::warn!(model, "{key}: {variable} is not set, so this model is disabled; the built-in reasoner continues without it");
+            tracing::warn!(
+                model,
+                "{key}: {variable} is not set, so this model is disabled; the built-in reasoner \
+                 continues without it"
+            );
             continue;
         }
         let ca_pem = match server.ca_file.as_str() {
             "" => None,
-            // Comments in CA bundles may use any encoding, so read the bytes if the file is not valid text.
+            // Comments in CA bundles may use any encoding, so read the bytes if the file is not
+            // valid text.
             path => Some(
                 picket_files::read_text(path)
                     .map(String::into_bytes)
                     .or_else(|_| std::fs::read(path))
-                    .with_context(|| format!("{path}: cannot be read; it is named in diagnostics.models"))?,
+                    .with_context(|| {
+                        format!("{path}: cannot be read; it is named in diagnostics.models")
+                    })?,
             ),
         };
         let client = HttpModel::new(ModelSettings {
@@ -55,9 +79,18 @@ pub fn panel(config: &Config, interval_ms: u64, variable: impl Fn(&str) -> Optio
         models.push((client, price_of(model, configured())));
     }
     let micro = |usd: f64| (usd * 1e6) as u64;
-    let caps = Caps { hour_micro_usd: micro(settings.hour_cap_usd), incident_micro_usd: micro(settings.incident_cap_usd) };
+    let caps = Caps {
+        hour_micro_usd: micro(settings.hour_cap_usd),
+        incident_micro_usd: micro(settings.incident_cap_usd),
+    };
     // The agent does not wait for a model. It checks for answers in its next step.
-    Ok(Panel { models, output_tokens_max: settings.max_output_tokens, caps, wait_ms: 0, compressor: None })
+    Ok(Panel {
+        models,
+        output_tokens_max: settings.max_output_tokens,
+        caps,
+        wait_ms: 0,
+        compressor: None,
+    })
 }
 
 /// Returns the configured compressor, which shortens the passages that models read. It counts
@@ -74,7 +107,10 @@ pub fn compressor(config: &Config) -> anyhow::Result<Option<Compressor>> {
         tracing::warn!("{note}");
     }
     let counter = TokenCounter::load(&model::locate()?)?;
-    Ok(Some(Compressor { target_tokens: rag.target_tokens as usize, count: Arc::new(move |text| counter.count(text)) }))
+    Ok(Some(Compressor {
+        target_tokens: rag.target_tokens as usize,
+        count: Arc::new(move |text| counter.count(text)),
+    }))
 }
 
 /// Returns the configured models as (configuration key, provider, model).
@@ -82,12 +118,23 @@ fn configured_models(config: &Config) -> Vec<(&'static str, ReasonerProvider, &s
     let diagnostics = &config.diagnostics;
     let mut found = Vec::new();
     if diagnostics.llm_provider != ReasonerProvider::Evidence {
-        found.push(("diagnostics.model", diagnostics.llm_provider, diagnostics.model.as_str()));
+        found.push((
+            "diagnostics.model",
+            diagnostics.llm_provider,
+            diagnostics.model.as_str(),
+        ));
     }
     let second = diagnostics.validation.second_opinion_model.as_str();
     if !second.is_empty() {
-        let provider = diagnostics.validation.second_opinion_provider.unwrap_or_else(|| provider_of(second));
-        found.push(("diagnostics.validation.second_opinion_model", provider, second));
+        let provider = diagnostics
+            .validation
+            .second_opinion_provider
+            .unwrap_or_else(|| provider_of(second));
+        found.push((
+            "diagnostics.validation.second_opinion_model",
+            provider,
+            second,
+        ));
     }
     found
 }
@@ -102,7 +149,11 @@ mod tests {
     }
 
     fn names(panel: &Panel<HttpModel>) -> Vec<&str> {
-        panel.models.iter().map(|(model, _)| model.model()).collect()
+        panel
+            .models
+            .iter()
+            .map(|(model, _)| model.model())
+            .collect()
     }
 
     #[test]
@@ -110,12 +161,27 @@ mod tests {
         drop(rustls::crypto::ring::default_provider().install_default());
         let config = reference();
         assert!(names(&panel(&config, 5000, |_| None).unwrap()).is_empty());
-        let one = panel(&config, 5000, |name| (name == "OPENAI_API_KEY").then(|| "k".to_owned())).unwrap();
+        let one = panel(&config, 5000, |name| {
+            (name == "OPENAI_API_KEY").then(|| "k".to_owned())
+        })
+        .unwrap();
         assert_eq!(names(&one), ["gpt-4o"]);
         let both = panel(&config, 5000, |_| Some("k".to_owned())).unwrap();
         assert_eq!(names(&both), ["claude-3-5-sonnet", "gpt-4o"]);
-        assert_eq!((both.wait_ms, both.models[1].1), (0, Price { input: 2.5, output: 10.0 }));
-        assert!(names(&panel(&Config::default(), 5000, |_| Some("k".to_owned())).unwrap()).is_empty(), "the default costs nothing");
+        assert_eq!(
+            (both.wait_ms, both.models[1].1),
+            (
+                0,
+                Price {
+                    input: 2.5,
+                    output: 10.0
+                }
+            )
+        );
+        assert!(
+            names(&panel(&Config::default(), 5000, |_| Some("k".to_owned())).unwrap()).is_empty(),
+            "the default costs nothing"
+        );
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Reads the data for a cluster's observer: from the cluster's API, and from cloud providers for services that run outside the
-//! cluster.
+//! Reads the data for a cluster's observer: from the cluster's API, and from cloud providers for
+//! services that run outside the cluster.
 
 use crate::side_files;
 use crate::wiring::{Wiring, reader};
@@ -17,15 +17,17 @@ use picket_kubernetes::{FollowedReader, KubernetesReader};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// Real time for which the observer waits for a configured Prometheus at startup. The baselines must learn from its history first,
-/// because they ignore samples that are older than those they already have.
+/// Real time for which the observer waits for a configured Prometheus at startup. The baselines
+/// must learn from its history first, because they ignore samples that are older than those they
+/// already have.
 const PROMETHEUS_WAIT: Duration = Duration::from_secs(120);
 
 /// Combines all readers of a cluster.
 pub struct ObserverReader {
     cluster: Kubernetes,
     clouds: Option<CloudReader>,
-    /// Until this time, the observer does not read CPU and memory usage from the cluster's metrics server.
+    /// Until this time, the observer does not read CPU and memory usage from the cluster's metrics
+    /// server.
     usage_from: Option<Instant>,
 }
 
@@ -33,8 +35,8 @@ pub struct ObserverReader {
 pub enum Kubernetes {
     /// Reads by watches.
     Followed(Box<FollowedReader>),
-    /// Reads by lists. Used if the run's clock is faster than real time: facts age by that clock, and would expire before a watch
-    /// confirms that they are complete.
+    /// Reads by lists. Used if the run's clock is faster than real time: facts age by that clock,
+    /// and would expire before a watch confirms that they are complete.
     Listed(Box<KubernetesReader>),
 }
 
@@ -44,16 +46,25 @@ impl ObserverReader {
     /// # Errors
     /// Returns an error if a file cannot be read or the settings are invalid.
     pub async fn new(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<Self> {
-        let usage_from = (!cluster.prometheus_url.is_empty()).then(|| Instant::now() + PROMETHEUS_WAIT);
+        let usage_from =
+            (!cluster.prometheus_url.is_empty()).then(|| Instant::now() + PROMETHEUS_WAIT);
         let name = ClusterName::from(cluster.name.as_str());
-        let clouds = side_files::clouds(&wiring.config, cluster)?.map(|settings| CloudReader::new(&name, &settings)).transpose()?;
-        let lists = reader(cluster).await?.with_protected(wiring.config.safety.protected.clone());
+        let clouds = side_files::clouds(&wiring.config, cluster)?
+            .map(|settings| CloudReader::new(&name, &settings))
+            .transpose()?;
+        let lists = reader(cluster)
+            .await?
+            .with_protected(wiring.config.safety.protected.clone());
         let cluster = if wiring.clock.speed() > 1.0 {
             Kubernetes::Listed(Box::new(lists))
         } else {
             Kubernetes::Followed(Box::new(FollowedReader::new(lists)))
         };
-        Ok(Self { cluster, clouds, usage_from })
+        Ok(Self {
+            cluster,
+            clouds,
+            usage_from,
+        })
     }
 }
 

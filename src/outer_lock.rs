@@ -36,29 +36,58 @@ pub fn from_config(config: &Config) -> anyhow::Result<Option<OuterLocking<Config
         LockProvider::Raft => return Ok(None),
         LockProvider::Etcd => {
             let endpoints = &locks.etcd.endpoints;
-            tracing::info!(?endpoints, prefix = locks.key_prefix, "every claim needs an outer lock on etcd");
-            ConfiguredLock::Etcd(EtcdLock::new(locks.etcd.client, endpoints, &Access::read(&locks.etcd.access)?, settings)?)
+            tracing::info!(
+                ?endpoints,
+                prefix = locks.key_prefix,
+                "every claim needs an outer lock on etcd"
+            );
+            ConfiguredLock::Etcd(EtcdLock::new(
+                locks.etcd.client,
+                endpoints,
+                &Access::read(&locks.etcd.access)?,
+                settings,
+            )?)
         }
-        LockProvider::Redis => redis(config, settings).context("orchestration.distributed_locks.provider: redis")?,
+        LockProvider::Redis => {
+            redis(config, settings).context("orchestration.distributed_locks.provider: redis")?
+        }
     };
-    Ok(Some(OuterLocking { lock, ttl_ms: u64::from(locks.ttl_seconds) * 1000 }))
+    Ok(Some(OuterLocking {
+        lock,
+        ttl_ms: u64::from(locks.ttl_seconds) * 1000,
+    }))
 }
 
 #[cfg(feature = "redis")]
 fn redis(config: &Config, settings: LockSettings) -> anyhow::Result<ConfiguredLock> {
     let locks = &config.orchestration.distributed_locks;
-    tracing::info!(url = locks.redis.url, prefix = locks.key_prefix, "every claim needs an outer lock on Redis");
+    tracing::info!(
+        url = locks.redis.url,
+        prefix = locks.key_prefix,
+        "every claim needs an outer lock on Redis"
+    );
     tracing::warn!("{WEAK_GUARANTEE_WARNING}");
-    Ok(ConfiguredLock::Redis(RedisLock::new(&locks.redis.url, &Access::read(&locks.redis.access)?, settings)?))
+    Ok(ConfiguredLock::Redis(RedisLock::new(
+        &locks.redis.url,
+        &Access::read(&locks.redis.access)?,
+        settings,
+    )?))
 }
 
 #[cfg(not(feature = "redis"))]
 fn redis(_: &Config, _: LockSettings) -> anyhow::Result<ConfiguredLock> {
-    anyhow::bail!("this binary was built without the feature `redis`; use `raft` or `etcd`, or build with it")
+    anyhow::bail!(
+        "this binary was built without the feature `redis`; use `raft` or `etcd`, or build with it"
+    )
 }
 
 impl OuterLock for ConfiguredLock {
-    async fn acquire(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<Option<OuterGrant>> {
+    async fn acquire(
+        &self,
+        scope: &Scope,
+        holder: &str,
+        ttl_ms: u64,
+    ) -> PortResult<Option<OuterGrant>> {
         match self {
             Self::Etcd(lock) => lock.acquire(scope, holder, ttl_ms).await,
             #[cfg(feature = "redis")]
@@ -106,7 +135,9 @@ mod tests {
     #[test]
     fn builds_configured_lock() {
         assert!(built(|_| {}).unwrap().is_none());
-        let etcd = built(|c| c.orchestration.distributed_locks.provider = LockProvider::Etcd).unwrap().unwrap();
+        let etcd = built(|c| c.orchestration.distributed_locks.provider = LockProvider::Etcd)
+            .unwrap()
+            .unwrap();
         assert!(matches!(etcd.lock, ConfiguredLock::Etcd(_)) && etcd.ttl_ms == 60_000);
         let redis = built(|c| c.orchestration.distributed_locks.provider = LockProvider::Redis);
         if cfg!(feature = "redis") {
@@ -122,6 +153,11 @@ mod tests {
             c.orchestration.distributed_locks.provider = LockProvider::Etcd;
             c.orchestration.distributed_locks.etcd.access.ca_file = "/nonexistent/ca.pem".into();
         });
-        assert!(error.unwrap_err().to_string().contains("/nonexistent/ca.pem"));
+        assert!(
+            error
+                .unwrap_err()
+                .to_string()
+                .contains("/nonexistent/ca.pem")
+        );
     }
 }

@@ -12,8 +12,8 @@ use tokio::sync::watch;
 /// Real time between two reads of the bus.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Sends the pages about one cluster to the pager until the future is dropped. It runs beside the observer, so that a pager that is
-/// down does not delay facts.
+/// Sends the pages about one cluster to the pager until the future is dropped. It runs beside the
+/// observer, so that a pager that is down does not delay facts.
 pub async fn send<B: Bus>(bus: B, cluster: ClusterName, pager: impl Notifier) {
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -31,7 +31,11 @@ pub async fn send<B: Bus>(bus: B, cluster: ClusterName, pager: impl Notifier) {
 }
 
 /// Sends the pages that are not yet marked as sent.
-async fn send_new<B: Bus, N: Notifier>(bus: &B, cluster: &ClusterName, pager: &N) -> PortResult<()> {
+async fn send_new<B: Bus, N: Notifier>(
+    bus: &B,
+    cluster: &ClusterName,
+    pager: &N,
+) -> PortResult<()> {
     for page in ProblemPage::unsent(bus, cluster).await? {
         pager.notify(&page.key(), &page.text()).await?;
         page.note_sent(bus).await?;
@@ -39,8 +43,8 @@ async fn send_new<B: Bus, N: Notifier>(bus: &B, cluster: &ClusterName, pager: &N
     Ok(())
 }
 
-/// Follows the pages about all clusters for the chat channels, until the returned view is dropped. The view keeps pages that the bus
-/// has deleted.
+/// Follows the pages about all clusters for the chat channels, until the returned view is dropped.
+/// The view keeps pages that the bus has deleted.
 #[must_use]
 pub fn listen<B: Bus + 'static>(bus: B) -> ProblemsView {
     let (sender, receiver) = watch::channel(Vec::new());
@@ -51,7 +55,11 @@ pub fn listen<B: Bus + 'static>(bus: B) -> ProblemsView {
         while !sender.is_closed() {
             ticks.tick().await;
             // Errors are ignored here, because the dashboard reports a bus that does not answer.
-            for update in bus.latest(ProblemPage::TOPIC_PREFIX, revision).await.unwrap_or_default() {
+            for update in bus
+                .latest(ProblemPage::TOPIC_PREFIX, revision)
+                .await
+                .unwrap_or_default()
+            {
                 revision = revision.max(update.revision);
                 if let Ok(page) = serde_json::from_slice::<ProblemPage>(&update.value) {
                     pages.insert(update.topic, problem(page));
@@ -64,8 +72,25 @@ pub fn listen<B: Bus + 'static>(bus: B) -> ProblemsView {
 }
 
 fn problem(page: ProblemPage) -> Problem {
-    let ProblemPage { workload, incident, severity, summary, next_step, since, over_at, .. } = page;
-    Problem { workload, incident, severity, summary, next_step, since, is_over: over_at.is_some() }
+    let ProblemPage {
+        workload,
+        incident,
+        severity,
+        summary,
+        next_step,
+        since,
+        over_at,
+        ..
+    } = page;
+    Problem {
+        workload,
+        incident,
+        severity,
+        summary,
+        next_step,
+        since,
+        is_over: over_at.is_some(),
+    }
 }
 
 #[cfg(test)]
@@ -88,9 +113,14 @@ mod tests {
     impl Notifier for Recording {
         async fn notify(&self, key: &str, text: &str) -> PortResult<()> {
             if !self.is_up {
-                return Err(PortError::Timeout { what: "the pager".into() });
+                return Err(PortError::Timeout {
+                    what: "the pager".into(),
+                });
             }
-            self.sent.lock().unwrap().push((key.to_owned(), text.to_owned()));
+            self.sent
+                .lock()
+                .unwrap()
+                .push((key.to_owned(), text.to_owned()));
             Ok(())
         }
     }
@@ -108,8 +138,14 @@ mod tests {
             over_at: None,
             sent_by_agent: false,
         };
-        let over = ProblemPage { over_at: Some(Timestamp(2)), ..page("over") };
-        let known = ProblemPage { sent_by_agent: true, ..page("known") };
+        let over = ProblemPage {
+            over_at: Some(Timestamp(2)),
+            ..page("over")
+        };
+        let known = ProblemPage {
+            sent_by_agent: true,
+            ..page("known")
+        };
         for page in [page("cart"), over, known] {
             page.publish(&bus).await.unwrap();
         }
@@ -119,7 +155,10 @@ mod tests {
         for _ in 0..2 {
             send_new(&bus, &cluster, &pager).await.unwrap();
         }
-        let expected = ("api-1|east/shop/cart".to_owned(), "Sev-1 east/shop/cart: No pod runs (Next: look)".to_owned());
+        let expected = (
+            "api-1|east/shop/cart".to_owned(),
+            "Sev-1 east/shop/cart: No pod runs (Next: look)".to_owned(),
+        );
         assert_eq!(*pager.sent.lock().unwrap(), [expected]);
     }
 }

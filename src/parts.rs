@@ -27,11 +27,20 @@ pub fn expected(config: &Config) -> BTreeSet<Part> {
     let mesh = &config.mesh;
     let mut parts = BTreeSet::from([Part::Gateway, Part::Dashboard]);
     parts.extend(mesh.agents.iter().map(|kind| Part::Agent { kind: *kind }));
-    parts.extend(mesh.coordinators.keys().map(|id| Part::Coordinator { id: *id }));
+    parts.extend(
+        mesh.coordinators
+            .keys()
+            .map(|id| Part::Coordinator { id: *id }),
+    );
     for cluster in &mesh.clusters {
         let name = || cluster.name.as_str().into();
-        parts.extend((cluster.has_kubeconfig() || !cluster.read_token_file.is_empty()).then(|| Part::Observer { cluster: name() }));
-        parts.extend((!cluster.write_token_file.is_empty()).then(|| Part::Actuator { cluster: name() }));
+        parts.extend(
+            (cluster.has_kubeconfig() || !cluster.read_token_file.is_empty())
+                .then(|| Part::Observer { cluster: name() }),
+        );
+        parts.extend(
+            (!cluster.write_token_file.is_empty()).then(|| Part::Actuator { cluster: name() }),
+        );
     }
     let chatops = &config.orchestration.chatops;
     let is_named = !chatops.channels_file.is_empty() || !chatops.slack_webhook.is_empty();
@@ -77,8 +86,10 @@ pub fn listen(wiring: &Wiring, bus: JetStreamBus, coordinator: CoordinatorClient
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         while !sender.is_closed() {
             ticks.tick().await;
-            let (reports, members) =
-                tokio::join!(with_timeout(bus.latest(PartReport::TOPIC_PREFIX, roll.revision())), with_timeout(coordinator.members()));
+            let (reports, members) = tokio::join!(
+                with_timeout(bus.latest(PartReport::TOPIC_PREFIX, roll.revision())),
+                with_timeout(coordinator.members())
+            );
             let now = wall_clock();
             roll.record_bus_poll(reports.ok().as_deref(), now);
             if let Ok(members) = members {
@@ -86,7 +97,12 @@ pub fn listen(wiring: &Wiring, bus: JetStreamBus, coordinator: CoordinatorClient
             }
             let states = roll.states(now);
             states.iter().for_each(publish);
-            sender.send_replace(states.into_iter().map(|state| state.on_clock(|at| clock.at(at))).collect());
+            sender.send_replace(
+                states
+                    .into_iter()
+                    .map(|state| state.on_clock(|at| clock.at(at)))
+                    .collect(),
+            );
         }
     });
     Arc::new(move || receiver.borrow().clone())
@@ -98,7 +114,11 @@ fn publish(state: &PartState) {
         measure(&state.part, at);
     }
     if state.standing != PartHealth::Unknown {
-        let working = if state.standing.is_unhealthy() { 0.0 } else { 1.0 };
+        let working = if state.standing.is_unhealthy() {
+            0.0
+        } else {
+            1.0
+        };
         metrics::gauge!("picket_part_working", "part" => state.part.to_string()).set(working);
     }
 }
@@ -106,7 +126,11 @@ fn publish(state: &PartState) {
 async fn with_timeout<T>(call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
     tokio::time::timeout(CALL_DEADLINE, call)
         .await
-        .unwrap_or_else(|_| Err(PortError::Timeout { what: "the component health query".into() }))
+        .unwrap_or_else(|_| {
+            Err(PortError::Timeout {
+                what: "the component health query".into(),
+            })
+        })
 }
 
 #[cfg(test)]
@@ -120,12 +144,40 @@ mod tests {
         let mut config = Config::default();
         config.mesh.agents = vec![AgentKind::Sre];
         config.mesh.coordinators = [(7, "c:7000".to_owned())].into();
-        let watched = Cluster { name: "east".into(), read_token_file: "/t".into(), ..Cluster::default() };
-        config.mesh.clusters = vec![watched.clone(), Cluster { name: "west".into(), write_token_file: "/t".into(), ..watched }];
+        let watched = Cluster {
+            name: "east".into(),
+            read_token_file: "/t".into(),
+            ..Cluster::default()
+        };
+        config.mesh.clusters = vec![
+            watched.clone(),
+            Cluster {
+                name: "west".into(),
+                write_token_file: "/t".into(),
+                ..watched
+            },
+        ];
         let names: Vec<_> = expected(&config).iter().map(ToString::to_string).collect();
-        assert_eq!(names, ["gateway", "observer-east", "observer-west", "agent-sre", "coordinator-7", "actuator-west", "dashboard"]);
+        assert_eq!(
+            names,
+            [
+                "gateway",
+                "observer-east",
+                "observer-west",
+                "agent-sre",
+                "coordinator-7",
+                "actuator-west",
+                "dashboard"
+            ]
+        );
         config.orchestration.chatops.channels_file = "/on/another/machine.yaml".into();
         assert!(expected(&config).contains(&Part::Chat));
-        assert_eq!(expected(&Config::default()).iter().filter(|part| matches!(part, Part::Agent { .. })).count(), 3);
+        assert_eq!(
+            expected(&Config::default())
+                .iter()
+                .filter(|part| matches!(part, Part::Agent { .. }))
+                .count(),
+            3
+        );
     }
 }

@@ -12,9 +12,15 @@ pub struct Program {
 }
 
 /// Runs the roles and has the commands for users.
-pub const PICKET: Program = Program { name: "picket", source: "." };
+pub const PICKET: Program = Program {
+    name: "picket",
+    source: ".",
+};
 /// Runs demonstrations, evaluations, benchmarks and simulations.
-pub const PICKET_LAB: Program = Program { name: "picket-lab", source: "loadtest/lab" };
+pub const PICKET_LAB: Program = Program {
+    name: "picket-lab",
+    source: "loadtest/lab",
+};
 
 impl Program {
     /// Looks for the program in the directory of the running program, then on the PATH.
@@ -30,13 +36,17 @@ impl Program {
     fn find_in(self, own_folder: &Path, path: &std::ffi::OsStr) -> anyhow::Result<PathBuf> {
         let folders = std::iter::once(own_folder.to_path_buf()).chain(std::env::split_paths(path));
         let Self { name, source } = self;
-        folders.map(|folder| folder.join(name)).find(|file| file.is_file()).with_context(|| {
-            format!(
-                "the program `{name}` is neither in {} nor on the PATH. In Picket's source folder, `cargo build --bin {name}` builds it, and \
-                 `cargo install --path {source}` installs it",
-                own_folder.display()
-            )
-        })
+        folders
+            .map(|folder| folder.join(name))
+            .find(|file| file.is_file())
+            .with_context(|| {
+                format!(
+                    "the program `{name}` is neither in {} nor on the PATH. In Picket's source \
+                     folder, `cargo build --bin {name}` builds it, and `cargo install --path \
+                     {source}` installs it",
+                    own_folder.display()
+                )
+            })
     }
 }
 
@@ -49,7 +59,11 @@ mod tests {
         let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let find = || PICKET_LAB.find_in(own.path(), other.path().as_os_str());
         let missing = find().unwrap_err().to_string();
-        assert!(missing.contains("`picket-lab`") && missing.contains("cargo install --path loadtest/lab"), "{missing}");
+        assert!(
+            missing.contains("`picket-lab`")
+                && missing.contains("cargo install --path loadtest/lab"),
+            "{missing}"
+        );
         for folder in [other.path(), own.path()] {
             std::fs::write(folder.join("picket-lab"), "").unwrap();
             assert_eq!(find().unwrap(), folder.join("picket-lab"));

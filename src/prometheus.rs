@@ -1,5 +1,5 @@
-//! Reads the Prometheus of a cluster, either at a URL or through the cluster's API server. Also writes the configuration with which a
-//! Prometheus sends its samples to Picket.
+//! Reads the Prometheus of a cluster, either at a URL or through the cluster's API server. Also
+//! writes the configuration with which a Prometheus sends its samples to Picket.
 
 use crate::wiring;
 use picket_core::config::Cluster;
@@ -34,7 +34,8 @@ impl PrometheusConnection {
             Some(at) => {
                 let at = at?;
                 let objects = wiring::read_access(cluster, QUERY_TIMEOUT_MS).await;
-                let objects = objects.map_err(|error| PortError::refused(at.to_string(), format!("{error:#}")))?;
+                let objects = objects
+                    .map_err(|error| PortError::refused(at.to_string(), format!("{error:#}")))?;
                 Ok(Self::Service(Box::new(objects), at))
             }
         }
@@ -46,15 +47,17 @@ impl Transport for PrometheusConnection {
         match self {
             Self::Address(transport) => transport.get(path, parameters).await,
             Self::Service(objects, at) => {
-                let (status, body) = objects.get_from_service(at, path, parameters, ANSWER_BYTES_MAX).await?;
+                let (status, body) = objects
+                    .get_from_service(at, path, parameters, ANSWER_BYTES_MAX)
+                    .await?;
                 Ok(Reply { status, body })
             }
         }
     }
 }
 
-/// Returns the `remote_write` section of a Prometheus configuration. It sends the gateway at `address` only the series that Picket
-/// reads.
+/// Returns the `remote_write` section of a Prometheus configuration. It sends the gateway at
+/// `address` only the series that Picket reads.
 #[must_use]
 pub fn remote_write_stanza(address: &str, token: &str) -> String {
     format!(
@@ -64,12 +67,17 @@ pub fn remote_write_stanza(address: &str, token: &str) -> String {
     )
 }
 
-/// Returns one regular expression for all series. Each line ends with a backslash, which joins the lines of a quoted string in YAML.
+/// Returns one regular expression for all series. Each line ends with a backslash, which joins the
+/// lines of a quoted string in YAML.
 fn regular_expression() -> String {
     const INDENT: &str = "          ";
     let mut lines = vec![INDENT.to_owned()];
     for (number, series) in series_read().into_iter().enumerate() {
-        let part = if number == 0 { series.to_owned() } else { format!("|{series}") };
+        let part = if number == 0 {
+            series.to_owned()
+        } else {
+            format!("|{series}")
+        };
         match lines.last_mut() {
             Some(line) if line.len() + part.len() <= LINE_CHARS => line.push_str(&part),
             _ => lines.push(format!("{INDENT}{part}")),
@@ -87,9 +95,17 @@ mod tests {
         let stanza = remote_write_stanza("picket:4318", "TOKEN");
         let read: serde_json::Value = serde_saphyr::from_str(&stanza).unwrap();
         let rule = &read["remote_write"][0]["write_relabel_configs"][0];
-        assert_eq!((&rule["regex"], &rule["action"]), (&series_read().join("|").into(), &"keep".into()));
-        let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/prometheus.md")).unwrap();
-        assert!(manual.contains(&stanza), "docs/prometheus.md must have this:\n{stanza}");
+        assert_eq!(
+            (&rule["regex"], &rule["action"]),
+            (&series_read().join("|").into(), &"keep".into())
+        );
+        let manual =
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/prometheus.md"))
+                .unwrap();
+        assert!(
+            manual.contains(&stanza),
+            "docs/prometheus.md must have this:\n{stanza}"
+        );
     }
 
     #[tokio::test]
@@ -97,11 +113,27 @@ mod tests {
         _ = rustls::crypto::ring::default_provider().install_default();
         let way = async |url: &str| {
             let api_url = "http://127.0.0.1:1".to_owned();
-            PrometheusConnection::new(&Cluster { prometheus_url: url.to_owned(), api_url, ..Cluster::default() }).await
+            PrometheusConnection::new(&Cluster {
+                prometheus_url: url.to_owned(),
+                api_url,
+                ..Cluster::default()
+            })
+            .await
         };
-        assert!(matches!(way("http://127.0.0.1:9090").await, Ok(PrometheusConnection::Address(_))));
-        let without_token = way("kubernetes://monitoring/prometheus-operated:9090").await.err().unwrap();
-        assert!(without_token.to_string().contains("kubernetes://monitoring"), "{without_token}");
+        assert!(matches!(
+            way("http://127.0.0.1:9090").await,
+            Ok(PrometheusConnection::Address(_))
+        ));
+        let without_token = way("kubernetes://monitoring/prometheus-operated:9090")
+            .await
+            .err()
+            .unwrap();
+        assert!(
+            without_token
+                .to_string()
+                .contains("kubernetes://monitoring"),
+            "{without_token}"
+        );
         assert!(way("kubernetes://monitoring").await.is_err());
     }
 }

@@ -32,15 +32,24 @@ pub fn gitops(config: &Config, cluster: &Cluster) -> anyhow::Result<Option<GitOp
     if let Some(problem) = settings.problems().first() {
         bail!("{file}: {problem}");
     }
-    let falls_back = |entry: &&picket_gitops::GitOpsEntry| entry.cluster == cluster.name && entry.route == Route::Fallback;
+    let falls_back = |entry: &&picket_gitops::GitOpsEntry| {
+        entry.cluster == cluster.name && entry.route == Route::Fallback
+    };
     if fallback == GitOps::None && settings.entries.iter().any(|entry| falls_back(&entry)) {
         bail!(
-            "{file}: `route: fallback` needs safety.remediation.gitops_fallback (`argocd` or `flux`); write `route: git` to always commit"
+            "{file}: `route: fallback` needs safety.remediation.gitops_fallback (`argocd` or \
+             `flux`); write `route: git` to always commit"
         );
     }
-    let (needed_ms, have_ms) = (settings.write_timeout_ms(), config.timing.write_timeout.ms());
+    let (needed_ms, have_ms) = (
+        settings.write_timeout_ms(),
+        config.timing.write_timeout.ms(),
+    );
     if i64::try_from(needed_ms).unwrap_or(i64::MAX) > have_ms {
-        bail!("{file}: a push may take {needed_ms} ms, and timing.write_timeout is {have_ms} ms: raise that, or lower git_timeout_s");
+        bail!(
+            "{file}: a push may take {needed_ms} ms, and timing.write_timeout is {have_ms} ms: \
+             raise that, or lower git_timeout_s"
+        );
     }
     Ok(Some(settings))
 }
@@ -60,7 +69,10 @@ pub fn clouds(config: &Config, cluster: &Cluster) -> anyhow::Result<Option<Cloud
     }
     let (needed_ms, have_ms) = (settings.write_timeout_ms, config.timing.write_timeout.ms());
     if i64::try_from(needed_ms).unwrap_or(i64::MAX) > have_ms {
-        bail!("{file}: write_timeout_ms is {needed_ms} ms, and timing.write_timeout is {have_ms} ms: raise that, or lower the former");
+        bail!(
+            "{file}: write_timeout_ms is {needed_ms} ms, and timing.write_timeout is {have_ms} \
+             ms: raise that, or lower the former"
+        );
     }
     Ok(Some(settings))
 }
@@ -72,20 +84,46 @@ pub fn clouds(config: &Config, cluster: &Cluster) -> anyhow::Result<Option<Cloud
 pub fn channels(config: &Config) -> anyhow::Result<ChatOpsSettings> {
     let chatops = &config.orchestration.chatops;
     let file = chatops.channels_file.as_str();
-    let mut settings: ChatOpsSettings =
-        if file.is_empty() { ChatOpsSettings::default() } else { config_file::parse_side_file(Path::new(file))? };
+    let mut settings: ChatOpsSettings = if file.is_empty() {
+        ChatOpsSettings::default()
+    } else {
+        config_file::parse_side_file(Path::new(file))?
+    };
     if !chatops.slack_webhook.is_empty() {
         if !settings.slack.webhook.is_empty() {
-            bail!("orchestration.chatops.slack_webhook: {file} names a webhook too; keep one of them");
+            bail!(
+                "orchestration.chatops.slack_webhook: {file} names a webhook too; keep one of them"
+            );
         }
         settings.slack.webhook = Secret::new(chatops.slack_webhook.as_str());
     }
-    let known = |cluster: &str| config.mesh.clusters.iter().any(|known| known.name == cluster);
-    if let Some(one) = settings.answers.silences.iter().find(|one| !one.cluster.is_empty() && !known(&one.cluster)) {
-        bail!("{file}: answers.silences: mesh.clusters has no `{}`", one.cluster);
+    let known = |cluster: &str| {
+        config
+            .mesh
+            .clusters
+            .iter()
+            .any(|known| known.name == cluster)
+    };
+    if let Some(one) = settings
+        .answers
+        .silences
+        .iter()
+        .find(|one| !one.cluster.is_empty() && !known(&one.cluster))
+    {
+        bail!(
+            "{file}: answers.silences: mesh.clusters has no `{}`",
+            one.cluster
+        );
     }
     if let Some(problem) = settings.problems("chatops").first() {
-        bail!("{}: {problem}", if file.is_empty() { "orchestration.chatops" } else { file });
+        bail!(
+            "{}: {problem}",
+            if file.is_empty() {
+                "orchestration.chatops"
+            } else {
+                file
+            }
+        );
     }
     Ok(settings)
 }
@@ -98,10 +136,18 @@ pub fn problems(config: &Config) -> Vec<String> {
     let mut found = Vec::new();
     for cluster in &config.mesh.clusters {
         if here(&cluster.gitops_file) {
-            found.extend(gitops(config, cluster).err().map(|error| format!("{error:#}")));
+            found.extend(
+                gitops(config, cluster)
+                    .err()
+                    .map(|error| format!("{error:#}")),
+            );
         }
         if here(&cluster.clouds_file) {
-            found.extend(clouds(config, cluster).err().map(|error| format!("{error:#}")));
+            found.extend(
+                clouds(config, cluster)
+                    .err()
+                    .map(|error| format!("{error:#}")),
+            );
         }
     }
     if here(&config.orchestration.chatops.channels_file) {

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 /// Maximum time that a diagnosis waits for the store.
 pub const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time until the store is asked again after a failure, so that its absence does not slow down each diagnosis.
+/// Time until the store is asked again after a failure, so that its absence does not slow down each
+/// diagnosis.
 const RETRY_DELAY: Duration = Duration::from_secs(15);
 
 /// The team's runbooks. Only the passages that a search finds are in memory.
@@ -22,14 +23,21 @@ pub struct StoredLibrary {
 impl StoredLibrary {
     /// Creates the library. A search fails after `deadline`.
     pub const fn new(bus: JetStreamBus, deadline: Duration) -> Self {
-        Self { bus, deadline, failed_at: Mutex::new(None) }
+        Self {
+            bus,
+            deadline,
+            failed_at: Mutex::new(None),
+        }
     }
 
     async fn ask(&self, question: Vec<u8>) -> Result<Vec<FoundPassage>, String> {
-        let answer = match tokio::time::timeout(self.deadline, self.bus.ask(SUBJECT, question)).await {
-            Ok(answer) => answer,
-            Err(_) => Err(PortError::Timeout { what: "the store".to_owned() }),
-        };
+        let answer =
+            match tokio::time::timeout(self.deadline, self.bus.ask(SUBJECT, question)).await {
+                Ok(answer) => answer,
+                Err(_) => Err(PortError::Timeout {
+                    what: "the store".to_owned(),
+                }),
+            };
         let answer = answer.map_err(|error| error.to_string())?;
         match serde_json::from_slice(&answer) {
             Ok(Answer::Passages { passages }) => Ok(passages),
@@ -41,14 +49,23 @@ impl StoredLibrary {
 
 impl TeamLibrary for StoredLibrary {
     fn find(&self, query: &str, embedding: Option<&ShortVector>) -> Vec<FoundPassage> {
-        let failed_at = || self.failed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let failed_at = || {
+            self.failed_at
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+        };
         if failed_at().is_some_and(|at| at.elapsed() < RETRY_DELAY) {
             return Vec::new();
         }
-        let question = Question::Passages { query: query.to_owned(), embedding: embedding.cloned() };
+        let question = Question::Passages {
+            query: query.to_owned(),
+            embedding: embedding.cloned(),
+        };
         let question = serde_json::to_vec(&question).expect("questions are plain data");
         // Diagnosis is synchronous, so this thread waits for the answer.
-        let found = tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(self.ask(question)));
+        let found = tokio::task::block_in_place(|| {
+            tokio::runtime::Handle::current().block_on(self.ask(question))
+        });
         match found {
             Ok(found) => {
                 *failed_at() = None;
@@ -56,7 +73,10 @@ impl TeamLibrary for StoredLibrary {
             }
             Err(why) => {
                 if failed_at().replace(Instant::now()).is_none() {
-                    tracing::warn!(why, "cannot search the team's runbooks; only the built-in ones are used");
+                    tracing::warn!(
+                        why,
+                        "cannot search the team's runbooks; only the built-in ones are used"
+                    );
                 }
                 Vec::new()
             }

@@ -1,4 +1,5 @@
-//! Counts telemetry that belongs to no workload for `/metrics`, and publishes it with a fix for `picket doctor` and the dashboard.
+//! Counts telemetry that belongs to no workload for `/metrics`, and publishes it with a fix for
+//! `picket doctor` and the dashboard.
 
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus as _, PortResult};
@@ -12,7 +13,8 @@ use std::time::{Duration, Instant};
 
 const TOPIC_PREFIX: &str = "unattributed.";
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(60);
-/// A sender is considered fixed if it has sent no such telemetry for this long. Some senders report only every five minutes.
+/// A sender is considered fixed if it has sent no such telemetry for this long. Some senders report
+/// only every five minutes.
 const FIXED_AFTER_MS: i64 = 15 * 60_000;
 
 /// Unattributed signals of one sender. The dashboard parses the same JSON.
@@ -33,10 +35,15 @@ pub struct Publisher {
 }
 
 impl Publisher {
-    /// Creates a publisher for these clusters. Its first call replaces what an earlier process published.
+    /// Creates a publisher for these clusters. Its first call replaces what an earlier process
+    /// published.
     #[must_use]
     pub fn new(clusters: Vec<ClusterName>) -> Self {
-        Self { clusters, published: BTreeMap::new(), at: None }
+        Self {
+            clusters,
+            published: BTreeMap::new(),
+            at: None,
+        }
     }
 
     /// Publishes the counts at most once a minute, and only if they have changed.
@@ -58,7 +65,11 @@ impl Publisher {
             let senders = by_cluster.remove(cluster).unwrap_or_default();
             if self.published.get(cluster) != Some(&senders) {
                 let value = serde_json::to_vec(&senders).expect("plain data");
-                bus.put(&format!("{TOPIC_PREFIX}{}", clean_token(cluster.as_str())), value).await?;
+                bus.put(
+                    &format!("{TOPIC_PREFIX}{}", clean_token(cluster.as_str())),
+                    value,
+                )
+                .await?;
                 self.published.insert(cluster.clone(), senders);
             }
         }
@@ -71,16 +82,37 @@ fn by_cluster<'a>(
     now: Timestamp,
 ) -> BTreeMap<ClusterName, Vec<Sender>> {
     let mut clusters: BTreeMap<ClusterName, Vec<Sender>> = BTreeMap::new();
-    for (cluster, UnattributedSignals { sender, reason, signals, last }) in lost {
-        let labels = [("cluster", cluster.to_string()), ("sender", sender.clone()), ("reason", reason.as_str().to_owned())];
+    for (
+        cluster,
+        UnattributedSignals {
+            sender,
+            reason,
+            signals,
+            last,
+        },
+    ) in lost
+    {
+        let labels = [
+            ("cluster", cluster.to_string()),
+            ("sender", sender.clone()),
+            ("reason", reason.as_str().to_owned()),
+        ];
         metrics::counter!("picket_unattributed_signals_total", &labels).absolute(signals);
         // Metrics of nodes belong to no workload by design, so they need no fix.
         if reason != Unattributed::Node && now.since_ms(last) < FIXED_AFTER_MS {
             let (reason, fix) = (reason.as_str().to_owned(), reason.fix().to_owned());
-            clusters.entry(cluster.clone()).or_default().push(Sender { cluster: cluster.clone(), sender, reason, fix, signals });
+            clusters.entry(cluster.clone()).or_default().push(Sender {
+                cluster: cluster.clone(),
+                sender,
+                reason,
+                fix,
+                signals,
+            });
         }
     }
-    clusters.values_mut().for_each(|senders| senders.sort_by_key(|sender| std::cmp::Reverse(sender.signals)));
+    clusters
+        .values_mut()
+        .for_each(|senders| senders.sort_by_key(|sender| std::cmp::Reverse(sender.signals)));
     clusters
 }
 
@@ -90,7 +122,11 @@ fn by_cluster<'a>(
 /// Returns an error if the bus does not answer.
 pub async fn read(bus: &JetStreamBus) -> PortResult<Vec<Sender>> {
     let values = bus.latest(TOPIC_PREFIX, 0).await?;
-    Ok(values.iter().filter_map(|value| serde_json::from_slice::<Vec<Sender>>(&value.value).ok()).flatten().collect())
+    Ok(values
+        .iter()
+        .filter_map(|value| serde_json::from_slice::<Vec<Sender>>(&value.value).ok())
+        .flatten()
+        .collect())
 }
 
 #[cfg(test)]
@@ -99,26 +135,50 @@ mod tests {
 
     fn senders(all: Vec<UnattributedSignals>, now: Timestamp) -> Vec<Sender> {
         let east = ClusterName::from("east");
-        by_cluster(all.into_iter().map(|lost| (&east, lost)), now).remove(&east).unwrap_or_default()
+        by_cluster(all.into_iter().map(|lost| (&east, lost)), now)
+            .remove(&east)
+            .unwrap_or_default()
     }
 
     fn lost(sender: &str, reason: Unattributed, signals: u64) -> UnattributedSignals {
-        UnattributedSignals { sender: sender.to_owned(), reason, signals, last: Timestamp(0) }
+        UnattributedSignals {
+            sender: sender.to_owned(),
+            reason,
+            signals,
+            last: Timestamp(0),
+        }
     }
 
     #[test]
     fn lists_unfixed_senders_except_nodes() {
-        let all = || vec![lost("a", Unattributed::Nameless, 3), lost("b", Unattributed::SharedName, 9), lost("c", Unattributed::Node, 99)];
+        let all = || {
+            vec![
+                lost("a", Unattributed::Nameless, 3),
+                lost("b", Unattributed::SharedName, 9),
+                lost("c", Unattributed::Node, 99),
+            ]
+        };
         let found = senders(all(), Timestamp(FIXED_AFTER_MS - 1));
-        assert_eq!(found.iter().map(|sender| (sender.sender.as_str(), sender.signals)).collect::<Vec<_>>(), [("b", 9), ("a", 3)]);
+        assert_eq!(
+            found
+                .iter()
+                .map(|sender| (sender.sender.as_str(), sender.signals))
+                .collect::<Vec<_>>(),
+            [("b", 9), ("a", 3)]
+        );
         assert!(found.iter().all(|sender| !sender.fix.is_empty()));
         assert!(senders(all(), Timestamp(FIXED_AFTER_MS)).is_empty());
     }
 
     #[test]
     fn dashboard_parses_published_counts() {
-        let published = serde_json::to_value(senders(vec![lost("a", Unattributed::Nameless, 3)], Timestamp(0))).unwrap();
-        let read: Vec<picket_dashboard_server::wire::Unattributed> = serde_json::from_value(published.clone()).unwrap();
+        let published = serde_json::to_value(senders(
+            vec![lost("a", Unattributed::Nameless, 3)],
+            Timestamp(0),
+        ))
+        .unwrap();
+        let read: Vec<picket_dashboard_server::wire::Unattributed> =
+            serde_json::from_value(published.clone()).unwrap();
         assert_eq!(serde_json::to_value(read).unwrap(), published);
     }
 }

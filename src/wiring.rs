@@ -8,7 +8,9 @@ use picket_core::ids::{ClusterName, Principal};
 use picket_core::time::Clock;
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_files::TokenFile;
-use picket_kubernetes::{ApiObjects, ClusterAccess, Kubeconfig, KubernetesExecutor, KubernetesReader, client};
+use picket_kubernetes::{
+    ApiObjects, ClusterAccess, Kubeconfig, KubernetesExecutor, KubernetesReader, client,
+};
 use picket_nats::{JetStreamBus, StreamSettings};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -30,7 +32,10 @@ impl Wiring {
     /// # Errors
     /// Returns an error if either is invalid.
     pub fn load(path: &Path) -> anyhow::Result<Self> {
-        Ok(Self { config: crate::config_file::load(path)?, clock: RunClock::from_env(CLOCK_VARIABLE)? })
+        Ok(Self {
+            config: crate::config_file::load(path)?,
+            clock: RunClock::from_env(CLOCK_VARIABLE)?,
+        })
     }
 
     /// Returns the clock as a function, for code without I/O.
@@ -46,7 +51,8 @@ impl Wiring {
     /// Returns an error if the directory cannot be created.
     pub fn data(&self, name: &str) -> anyhow::Result<PathBuf> {
         let folder = Path::new(&self.config.mesh.data_dir).join(name);
-        std::fs::create_dir_all(&folder).with_context(|| format!("{}: cannot be created", folder.display()))?;
+        std::fs::create_dir_all(&folder)
+            .with_context(|| format!("{}: cannot be created", folder.display()))?;
         Ok(folder)
     }
 
@@ -68,11 +74,23 @@ impl Wiring {
     ///
     /// # Errors
     /// Returns an error if the certificate cannot be read.
-    pub fn coordinator_at(&self, principal: &Principal, endpoints: &[String]) -> anyhow::Result<CoordinatorClient> {
+    pub fn coordinator_at(
+        &self,
+        principal: &Principal,
+        endpoints: &[String],
+    ) -> anyhow::Result<CoordinatorClient> {
         let configured = || self.config.mesh.coordinators.values().cloned().collect();
-        let endpoints = if endpoints.is_empty() { configured() } else { endpoints.to_vec() };
-        CoordinatorClient::from_pki_dir(self.pki(), principal, endpoints)
-            .with_context(|| format!("no certificate of {principal} in {} (`picket pki init` makes one)", self.pki().display()))
+        let endpoints = if endpoints.is_empty() {
+            configured()
+        } else {
+            endpoints.to_vec()
+        };
+        CoordinatorClient::from_pki_dir(self.pki(), principal, endpoints).with_context(|| {
+            format!(
+                "no certificate of {principal} in {} (`picket pki init` makes one)",
+                self.pki().display()
+            )
+        })
     }
 
     /// Connects to the bus.
@@ -81,7 +99,9 @@ impl Wiring {
     /// Returns an error if the server does not answer or its streams have different settings.
     pub async fn bus(&self) -> anyhow::Result<JetStreamBus> {
         let url = &self.config.mesh.nats_url;
-        JetStreamBus::connect(url, StreamSettings::default()).await.with_context(|| format!("the bus at {url}"))
+        JetStreamBus::connect(url, StreamSettings::default())
+            .await
+            .with_context(|| format!("the bus at {url}"))
     }
 
     /// Returns the configuration of a cluster.
@@ -92,13 +112,21 @@ impl Wiring {
         let clusters = &self.config.mesh.clusters;
         clusters.iter().find(|c| c.name == name).with_context(|| {
             let known: Vec<_> = clusters.iter().map(|c| c.name.as_str()).collect();
-            format!("mesh.clusters has no `{name}`; it has: {}", known.join(", "))
+            format!(
+                "mesh.clusters has no `{name}`; it has: {}",
+                known.join(", ")
+            )
         })
     }
 
     #[must_use]
     pub fn cluster_names(&self) -> Vec<ClusterName> {
-        self.config.mesh.clusters.iter().map(|c| ClusterName::from(c.name.as_str())).collect()
+        self.config
+            .mesh
+            .clusters
+            .iter()
+            .map(|c| ClusterName::from(c.name.as_str()))
+            .collect()
     }
 
     #[must_use]
@@ -127,15 +155,22 @@ impl Wiring {
 
 /// Timeout for one write, in real time.
 const WRITE_TIMEOUT_MS: u64 = 2000;
-/// Timeout for one page of a list, in real time. It allows for several megabytes from a busy server.
+/// Timeout for one page of a list, in real time. It allows for several megabytes from a busy
+/// server.
 const READ_TIMEOUT_MS: u64 = 10_000;
 
 fn api(cluster: &Cluster, token_file: &str, timeout_ms: u64) -> anyhow::Result<ApiObjects> {
     let ca_pem = match cluster.api_ca_file.as_str() {
         "" => None,
-        file => Some(picket_files::read_text(file).with_context(|| format!("{file}: cannot be read"))?),
+        file => {
+            Some(picket_files::read_text(file).with_context(|| format!("{file}: cannot be read"))?)
+        }
     };
-    let access = ClusterAccess { url: cluster.api_url.clone(), token: String::new(), ca_pem };
+    let access = ClusterAccess {
+        url: cluster.api_url.clone(),
+        token: String::new(),
+        ca_pem,
+    };
     Ok(ApiObjects::new(client(&access)?, timeout_ms).with_token(TokenFile::open(token_file)?))
 }
 
@@ -145,10 +180,12 @@ fn api(cluster: &Cluster, token_file: &str, timeout_ms: u64) -> anyhow::Result<A
 /// Returns an error if a file cannot be read.
 pub async fn reader(cluster: &Cluster) -> anyhow::Result<KubernetesReader> {
     let objects = read_access(cluster, READ_TIMEOUT_MS).await?;
-    Ok(KubernetesReader::new(cluster.name.as_str().into(), objects).within(cluster.namespaces.clone()))
+    Ok(KubernetesReader::new(cluster.name.as_str().into(), objects)
+        .within(cluster.namespaces.clone()))
 }
 
-/// Creates a client for the cluster's objects that uses the same credentials. `timeout_ms` is the timeout of one call, in real time.
+/// Creates a client for the cluster's objects that uses the same credentials. `timeout_ms` is the
+/// timeout of one call, in real time.
 ///
 /// # Errors
 /// Returns an error if a file cannot be read.
@@ -157,7 +194,10 @@ pub async fn read_access(cluster: &Cluster, timeout_ms: u64) -> anyhow::Result<A
         return api(cluster, &cluster.read_token_file, timeout_ms);
     }
     let named = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
-    let access = Kubeconfig { file: named(&cluster.kubeconfig).map(PathBuf::from), context: named(&cluster.context) };
+    let access = Kubeconfig {
+        file: named(&cluster.kubeconfig).map(PathBuf::from),
+        context: named(&cluster.context),
+    };
     Ok(ApiObjects::new(access.client().await?, timeout_ms))
 }
 
@@ -175,7 +215,10 @@ pub fn executor(cluster: &Cluster) -> anyhow::Result<KubernetesExecutor> {
 /// # Errors
 /// Returns an error if the file cannot be read.
 pub fn secret(file: &str) -> anyhow::Result<String> {
-    Ok(picket_files::read_text(file).with_context(|| format!("{file}: cannot be read"))?.trim().to_owned())
+    Ok(picket_files::read_text(file)
+        .with_context(|| format!("{file}: cannot be read"))?
+        .trim()
+        .to_owned())
 }
 
 #[cfg(test)]

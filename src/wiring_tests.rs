@@ -34,20 +34,29 @@ impl Api {
 }
 
 async fn answer(State(api): State<Api>, headers: HeaderMap) -> Response {
-    let shown = headers.get("authorization").and_then(|v| v.to_str().ok()).and_then(|v| v.strip_prefix("Bearer ")).unwrap_or_default();
-    api.shown.lock().unwrap_or_else(PoisonError::into_inner).push(shown.to_owned());
+    let shown = headers
+        .get("authorization")
+        .and_then(|v| v.to_str().ok())
+        .and_then(|v| v.strip_prefix("Bearer "))
+        .unwrap_or_default();
+    api.shown
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .push(shown.to_owned());
     if shown != *api.takes.lock().unwrap_or_else(PoisonError::into_inner) {
         let status = serde_json::json!({ "kind": "Status", "apiVersion": "v1", "status": "Failure", "message": "Unauthorized", "reason": "Unauthorized", "code": 401 });
         return (StatusCode::UNAUTHORIZED, axum::Json(status)).into_response();
     }
-    axum::Json(serde_json::json!({ "metadata": {}, "items": [], "status": { "allowed": true } })).into_response()
+    axum::Json(serde_json::json!({ "metadata": {}, "items": [], "status": { "allowed": true } }))
+        .into_response()
 }
 
 /// Writes a token with an old modification time, so that the file counts as complete.
 fn write(path: &Path, token: &str) {
     std::fs::write(path, token).unwrap();
     let file = std::fs::File::options().write(true).open(path).unwrap();
-    file.set_modified(SystemTime::now() - Duration::from_secs(60)).unwrap();
+    file.set_modified(SystemTime::now() - Duration::from_secs(60))
+        .unwrap();
 }
 
 #[tokio::test]
@@ -66,20 +75,35 @@ async fn uses_renewed_token_without_restart() {
         ..Cluster::default()
     };
     let (observer, actuator) = (reader(&cluster).await.unwrap(), executor(&cluster).unwrap());
-    observer.read(&Default::default(), &Default::default()).await.unwrap();
+    observer
+        .read(&Default::default(), &Default::default())
+        .await
+        .unwrap();
     let requests = api.shown().len();
     actuator.rights().await.unwrap();
     assert!(api.shown().iter().all(|token| token == "of-the-first-hour"));
 
     // The old token has expired and there is no new one. No request may be sent twice.
     api.takes("of-the-second-hour");
-    let refused = observer.read(&Default::default(), &Default::default()).await;
-    assert!(matches!(&refused, Err(PortError::Unavailable { why, .. }) if why.contains("refuses the token")), "{refused:?}");
+    let refused = observer
+        .read(&Default::default(), &Default::default())
+        .await;
+    assert!(
+        matches!(&refused, Err(PortError::Unavailable { why, .. }) if why.contains("refuses the token")),
+        "{refused:?}"
+    );
     let shown = api.shown();
-    assert!((1..=requests).contains(&shown.len()) && shown.iter().all(|token| token == "of-the-first-hour"), "{shown:?}");
+    assert!(
+        (1..=requests).contains(&shown.len())
+            && shown.iter().all(|token| token == "of-the-first-hour"),
+        "{shown:?}"
+    );
 
     write(&path, "of-the-second-hour");
-    observer.read(&Default::default(), &Default::default()).await.unwrap();
+    observer
+        .read(&Default::default(), &Default::default())
+        .await
+        .unwrap();
     actuator.rights().await.unwrap();
     assert_eq!(api.shown().last().unwrap(), "of-the-second-hour");
 }

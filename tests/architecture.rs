@@ -6,18 +6,32 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The crates that an adapter for one external system may depend on.
-const ADAPTER: &[&str] = &["picket-core", "picket-files", "picket-http", "picket-adapters"];
+const ADAPTER: &[&str] = &[
+    "picket-core",
+    "picket-files",
+    "picket-http",
+    "picket-adapters",
+];
 
 /// For each crate, the other picket crates that it may depend on (docs/architecture.md).
 const ALLOWED: &[(&str, &[&str])] = &[
     ("picket-core", &[]),
     ("picket-detection", &["picket-core"]),
     ("picket-diagnosis", &["picket-core", "picket-detection"]),
-    ("picket-cluster-control", &["picket-core", "picket-detection"]),
+    (
+        "picket-cluster-control",
+        &["picket-core", "picket-detection"],
+    ),
     ("picket-agent-runtime", &["picket-core", "picket-detection"]),
     ("picket-agent-sre", &["picket-core", "picket-agent-runtime"]),
-    ("picket-agent-finops", &["picket-core", "picket-detection", "picket-agent-runtime"]),
-    ("picket-agent-secops", &["picket-core", "picket-agent-runtime"]),
+    (
+        "picket-agent-finops",
+        &["picket-core", "picket-detection", "picket-agent-runtime"],
+    ),
+    (
+        "picket-agent-secops",
+        &["picket-core", "picket-agent-runtime"],
+    ),
     // Used by every crate that reads a token, a certificate or another file that people write.
     ("picket-files", &[]),
     ("picket-adapters", &["picket-core", "picket-files"]),
@@ -28,37 +42,106 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("picket-otlp", ADAPTER),
     ("picket-redis", ADAPTER),
     ("picket-sqlite", ADAPTER),
-    ("picket-prometheus", &["picket-core", "picket-files", "picket-http", "picket-adapters", "picket-otlp"]),
-    ("picket-replay", &["picket-core", "picket-files", "picket-adapters", "picket-otlp"]),
+    (
+        "picket-prometheus",
+        &[
+            "picket-core",
+            "picket-files",
+            "picket-http",
+            "picket-adapters",
+            "picket-otlp",
+        ],
+    ),
+    (
+        "picket-replay",
+        &[
+            "picket-core",
+            "picket-files",
+            "picket-adapters",
+            "picket-otlp",
+        ],
+    ),
     ("picket-inventory", &["picket-core"]),
-    ("picket-kubernetes", &["picket-core", "picket-inventory", "picket-files"]),
+    (
+        "picket-kubernetes",
+        &["picket-core", "picket-inventory", "picket-files"],
+    ),
     ("picket-embedding", &["picket-core"]),
     // Removes secrets from what it stores, as diagnosis does before it asks a model.
     ("picket-store", &["picket-core", "picket-diagnosis"]),
     ("picket-state-machine", &["picket-core"]),
     ("picket-rules", &["picket-core"]),
     ("picket-executor-conformance", &["picket-core"]),
-    ("picket-chatops", &["picket-core", "picket-files", "picket-http"]),
-    ("picket-gitops", &["picket-core", "picket-files", "picket-http"]),
-    ("picket-clouds", &["picket-core", "picket-files", "picket-http"]),
-    ("picket-coordinator", &["picket-core", "picket-state-machine", "picket-rules", "picket-coordinator-transport", "picket-files"]),
+    (
+        "picket-chatops",
+        &["picket-core", "picket-files", "picket-http"],
+    ),
+    (
+        "picket-gitops",
+        &["picket-core", "picket-files", "picket-http"],
+    ),
+    (
+        "picket-clouds",
+        &["picket-core", "picket-files", "picket-http"],
+    ),
+    (
+        "picket-coordinator",
+        &[
+            "picket-core",
+            "picket-state-machine",
+            "picket-rules",
+            "picket-coordinator-transport",
+            "picket-files",
+        ],
+    ),
     // Contains only the connection code and the few constants that clients and nodes share.
     ("picket-coordinator-transport", &[]),
     // Written from the protocol and not from the code, so that both do not
     // contain the same mistakes.
     ("picket-protocol-model", &[]),
-    ("picket-coordinator-client", &["picket-core", "picket-coordinator-transport", "picket-files"]),
-    ("picket-coordinator-simulation", &["picket-core", "picket-state-machine", "picket-coordinator"]),
+    (
+        "picket-coordinator-client",
+        &[
+            "picket-core",
+            "picket-coordinator-transport",
+            "picket-files",
+        ],
+    ),
+    (
+        "picket-coordinator-simulation",
+        &["picket-core", "picket-state-machine", "picket-coordinator"],
+    ),
     // The checks must not depend on the code that they test. This crate uses the state
     // machine only for its settings.
     (
         "picket-coordinator-chaos",
-        &["picket-core", "picket-state-machine", "picket-coordinator", "picket-coordinator-client", "picket-coordinator-transport"],
+        &[
+            "picket-core",
+            "picket-state-machine",
+            "picket-coordinator",
+            "picket-coordinator-client",
+            "picket-coordinator-transport",
+        ],
     ),
     ("picket-dashboard-page", &[]),
-    ("picket-dashboard-server", &["picket-core", "picket-dashboard-page", "picket-coordinator-client"]),
+    (
+        "picket-dashboard-server",
+        &[
+            "picket-core",
+            "picket-dashboard-page",
+            "picket-coordinator-client",
+        ],
+    ),
     ("picket-dashboard-ui", &["picket-core"]),
-    ("picket-evaluation", &["picket-core", "picket-detection", "picket-diagnosis", "picket-files"]),
+    (
+        "picket-evaluation",
+        &[
+            "picket-core",
+            "picket-detection",
+            "picket-diagnosis",
+            "picket-files",
+        ],
+    ),
     ("picket-loadtest", &["picket-core"]),
     // Runs all roles as they are released, with a simulated cluster, so it needs their crates. No
     // released crate needs this one.
@@ -124,9 +207,16 @@ fn root() -> PathBuf {
 
 fn metadata() -> serde_json::Value {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
-    let out =
-        Command::new(cargo).args(["metadata", "--no-deps", "--format-version", "1"]).current_dir(root()).output().expect("cargo runs");
-    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+    let out = Command::new(cargo)
+        .args(["metadata", "--no-deps", "--format-version", "1"])
+        .current_dir(root())
+        .output()
+        .expect("cargo runs");
+    assert!(
+        out.status.success(),
+        "{}",
+        String::from_utf8_lossy(&out.stderr)
+    );
     serde_json::from_slice(&out.stdout).expect("cargo metadata is JSON")
 }
 
@@ -137,7 +227,11 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
     list(&metadata()["packages"])
         .iter()
         .map(|package| {
-            let normal = list(&package["dependencies"]).iter().filter(|d| d["kind"].is_null()).map(|d| text(&d["name"])).collect();
+            let normal = list(&package["dependencies"])
+                .iter()
+                .filter(|d| d["kind"].is_null())
+                .map(|d| text(&d["name"]))
+                .collect();
             (text(&package["name"]), normal)
         })
         .collect()
@@ -145,15 +239,23 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn crates_depend_only_on_what_the_architecture_allows() {
-    let allowed: BTreeMap<_, BTreeSet<_>> = ALLOWED.iter().map(|(name, list)| (*name, list.iter().copied().collect())).collect();
+    let allowed: BTreeMap<_, BTreeSet<_>> = ALLOWED
+        .iter()
+        .map(|(name, list)| (*name, list.iter().copied().collect()))
+        .collect();
     for (name, dependencies) in dependencies() {
         // These two programs connect all the others.
         if name == "picket" || name == "picket-lab" {
             continue;
         }
-        let allowed = allowed.get(name.as_str()).unwrap_or_else(|| panic!("{name} is not in the list: decide what it may depend on"));
+        let allowed = allowed
+            .get(name.as_str())
+            .unwrap_or_else(|| panic!("{name} is not in the list: decide what it may depend on"));
         for own in dependencies.iter().filter(|d| d.starts_with("picket")) {
-            assert!(allowed.contains(own.as_str()), "{name} may not depend on {own}");
+            assert!(
+                allowed.contains(own.as_str()),
+                "{name} may not depend on {own}"
+            );
         }
     }
 }
@@ -162,16 +264,38 @@ fn crates_depend_only_on_what_the_architecture_allows() {
 #[test]
 fn product_links_no_test_crates() {
     let folders = ["loadtest", "tests"].map(|name| root().join(name));
-    let packages = metadata()["packages"].as_array().cloned().unwrap_or_default();
-    let text = |package: &serde_json::Value, key: &str| package[key].as_str().unwrap_or_default().to_owned();
-    let is_outside =
-        |package: &&serde_json::Value| folders.iter().any(|folder| Path::new(&text(package, "manifest_path")).starts_with(folder));
-    let outside: BTreeSet<String> = packages.iter().filter(is_outside).map(|package| text(package, "name")).collect();
-    assert!(outside.contains("picket-lab") && outside.contains("picket-loadtest"), "{outside:?}");
+    let packages = metadata()["packages"]
+        .as_array()
+        .cloned()
+        .unwrap_or_default();
+    let text = |package: &serde_json::Value, key: &str| {
+        package[key].as_str().unwrap_or_default().to_owned()
+    };
+    let is_outside = |package: &&serde_json::Value| {
+        folders
+            .iter()
+            .any(|folder| Path::new(&text(package, "manifest_path")).starts_with(folder))
+    };
+    let outside: BTreeSet<String> = packages
+        .iter()
+        .filter(is_outside)
+        .map(|package| text(package, "name"))
+        .collect();
+    assert!(
+        outside.contains("picket-lab") && outside.contains("picket-loadtest"),
+        "{outside:?}"
+    );
     let dependencies = dependencies();
     let (mut linked, mut open) = (BTreeSet::new(), vec!["picket".to_owned()]);
     while let Some(name) = open.pop() {
-        open.extend(dependencies.get(&name).into_iter().flatten().filter(|name| !linked.contains(*name)).cloned());
+        open.extend(
+            dependencies
+                .get(&name)
+                .into_iter()
+                .flatten()
+                .filter(|name| !linked.contains(*name))
+                .cloned(),
+        );
         linked.insert(name);
     }
     assert!(linked.contains("picket-core"), "{linked:?}");
@@ -183,7 +307,10 @@ fn product_links_no_test_crates() {
 #[test]
 fn nothing_depends_on_the_protocol_model() {
     for (name, dependencies) in dependencies() {
-        assert!(!dependencies.contains("picket-protocol-model"), "{name} may not depend on the model");
+        assert!(
+            !dependencies.contains("picket-protocol-model"),
+            "{name} may not depend on the model"
+        );
     }
 }
 
@@ -192,7 +319,10 @@ fn pure_crates_have_only_pure_dependencies() {
     let all = dependencies();
     for name in PURE {
         for outside in all[*name].iter().filter(|d| !d.starts_with("picket")) {
-            assert!(PURE_OUTSIDE.contains(&outside.as_str()), "{name} is pure and may not depend on {outside}");
+            assert!(
+                PURE_OUTSIDE.contains(&outside.as_str()),
+                "{name} is pure and may not depend on {outside}"
+            );
         }
     }
 }
@@ -201,27 +331,61 @@ fn pure_crates_have_only_pure_dependencies() {
 /// them on, and no crate depends on them.
 #[test]
 fn no_crate_turns_planted_faults_on() {
-    let is_planted = |feature: &serde_json::Value| feature.as_str().is_some_and(|f| f.contains("planted-faults"));
+    let is_planted = |feature: &serde_json::Value| {
+        feature
+            .as_str()
+            .is_some_and(|f| f.contains("planted-faults"))
+    };
     let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();
     let mut declared = 0;
     for package in list(&metadata()["packages"]) {
         let features = package["features"].as_object().cloned().unwrap_or_default();
-        declared += features.keys().filter(|name| *name == "planted-faults").count();
-        assert!(!features.get("default").is_some_and(|on| list(on).iter().any(is_planted)), "{} has faults by default", package["name"]);
-        for dependency in list(&package["dependencies"]).iter().filter(|d| d["kind"].is_null()) {
-            assert!(!list(&dependency["features"]).iter().any(is_planted), "{} turns them on in {}", package["name"], dependency["name"]);
+        declared += features
+            .keys()
+            .filter(|name| *name == "planted-faults")
+            .count();
+        assert!(
+            !features
+                .get("default")
+                .is_some_and(|on| list(on).iter().any(is_planted)),
+            "{} has faults by default",
+            package["name"]
+        );
+        for dependency in list(&package["dependencies"])
+            .iter()
+            .filter(|d| d["kind"].is_null())
+        {
+            assert!(
+                !list(&dependency["features"]).iter().any(is_planted),
+                "{} turns them on in {}",
+                package["name"],
+                dependency["name"]
+            );
         }
     }
-    assert!(declared > 0, "the feature has another name by now: rename it here");
+    assert!(
+        declared > 0,
+        "the feature has another name by now: rename it here"
+    );
 }
 
 /// Returns every Rust file of the repository without build output.
 fn rust_files() -> Vec<PathBuf> {
     fn walk(folder: &Path, found: &mut Vec<PathBuf>) {
-        for entry in std::fs::read_dir(folder).expect("readable").filter_map(Result::ok) {
-            let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        for entry in std::fs::read_dir(folder)
+            .expect("readable")
+            .filter_map(Result::ok)
+        {
+            let (path, name) = (
+                entry.path(),
+                entry.file_name().to_string_lossy().into_owned(),
+            );
             if path.is_dir() {
-                if !name.starts_with('.') && name != "target" && name != "node_modules" && name != "dist" {
+                if !name.starts_with('.')
+                    && name != "target"
+                    && name != "node_modules"
+                    && name != "dist"
+                {
                     walk(&path, found);
                 }
             } else if name.ends_with(".rs") {
@@ -231,7 +395,11 @@ fn rust_files() -> Vec<PathBuf> {
     }
     let mut found = Vec::new();
     walk(&root(), &mut found);
-    assert!(found.len() > 100, "the walk found only {} files", found.len());
+    assert!(
+        found.len() > 100,
+        "the walk found only {} files",
+        found.len()
+    );
     found
 }
 
@@ -240,21 +408,43 @@ fn files_respect_line_limit() {
     for path in rust_files() {
         let text = std::fs::read_to_string(&path).expect("UTF-8");
         let lines = text.lines().count();
-        let reason_given = text.lines().next().is_some_and(|first| first.contains("Long because"));
-        assert!(lines <= LINES_MAX || reason_given, "{} has {lines} lines", path.display());
+        let reason_given = text
+            .lines()
+            .next()
+            .is_some_and(|first| first.contains("Long because"));
+        assert!(
+            lines <= LINES_MAX || reason_given,
+            "{} has {lines} lines",
+            path.display()
+        );
     }
 }
 
 #[test]
 fn no_banned_names() {
     for path in rust_files() {
-        let stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        let folder = path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy().into_owned();
+        let stem = path
+            .file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
+        let folder = path
+            .parent()
+            .and_then(Path::file_name)
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
         for name in [&stem, &folder] {
-            assert!(!BANNED_NAMES.contains(&name.as_str()), "{}: `{name}` says nothing", path.display());
+            assert!(
+                !BANNED_NAMES.contains(&name.as_str()),
+                "{}: `{name}` says nothing",
+                path.display()
+            );
         }
         let text = std::fs::read_to_string(&path).expect("UTF-8");
-        let manager = text.lines().find(|l| l.trim_start().starts_with("pub struct ") && l.contains("Manager"));
+        let manager = text
+            .lines()
+            .find(|l| l.trim_start().starts_with("pub struct ") && l.contains("Manager"));
         assert!(manager.is_none(), "{}: {manager:?}", path.display());
     }
 }
@@ -264,22 +454,46 @@ fn no_banned_names() {
 fn modules_of(file: &Path, is_root: bool) -> Vec<PathBuf> {
     let text = std::fs::read_to_string(file).expect("UTF-8");
     let folder = file.parent().expect("a file has a folder");
-    let inside = if is_root || file.ends_with("mod.rs") { folder.to_path_buf() } else { file.with_extension("") };
+    let inside = if is_root || file.ends_with("mod.rs") {
+        folder.to_path_buf()
+    } else {
+        file.with_extension("")
+    };
     let mut named = None;
     let mut found = Vec::new();
     for line in text.lines().map(str::trim) {
-        if let Some(path) = line.split_once("#[path = \"").and_then(|(_, rest)| rest.split('"').next()) {
+        if let Some(path) = line
+            .split_once("#[path = \"")
+            .and_then(|(_, rest)| rest.split('"').next())
+        {
             named = Some(folder.join(path));
         }
-        if let Some(path) = line.split_once("include!(\"").and_then(|(_, rest)| rest.split('"').next()) {
+        if let Some(path) = line
+            .split_once("include!(\"")
+            .and_then(|(_, rest)| rest.split('"').next())
+        {
             found.push(folder.join(path));
         }
-        let declaration =
-            line.strip_prefix("pub ").or_else(|| line.strip_prefix("pub(crate) ")).or_else(|| line.strip_prefix("pub(super) "));
-        let Some(name) = declaration.unwrap_or(line).strip_prefix("mod ").and_then(|rest| rest.strip_suffix(';')) else { continue };
-        found.extend(
-            named.take().map_or_else(|| vec![inside.join(format!("{name}.rs")), inside.join(name).join("mod.rs")], |path| vec![path]),
-        );
+        let declaration = line
+            .strip_prefix("pub ")
+            .or_else(|| line.strip_prefix("pub(crate) "))
+            .or_else(|| line.strip_prefix("pub(super) "));
+        let Some(name) = declaration
+            .unwrap_or(line)
+            .strip_prefix("mod ")
+            .and_then(|rest| rest.strip_suffix(';'))
+        else {
+            continue;
+        };
+        found.extend(named.take().map_or_else(
+            || {
+                vec![
+                    inside.join(format!("{name}.rs")),
+                    inside.join(name).join("mod.rs"),
+                ]
+            },
+            |path| vec![path],
+        ));
     }
     found
 }
@@ -291,19 +505,40 @@ fn every_file_belongs_to_a_module() {
     let mut open: Vec<(PathBuf, bool)> = list(&metadata()["packages"])
         .iter()
         .flat_map(|package| list(&package["targets"]))
-        .map(|target| (PathBuf::from(target["src_path"].as_str().expect("a path")), true))
+        .map(|target| {
+            (
+                PathBuf::from(target["src_path"].as_str().expect("a path")),
+                true,
+            )
+        })
         .collect();
     let mut reached = BTreeSet::new();
     while let Some((file, is_root)) = open.pop() {
         // A module is in one of two places, so some of these paths do not exist.
-        let Ok(file) = file.canonicalize() else { continue };
+        let Ok(file) = file.canonicalize() else {
+            continue;
+        };
         if reached.insert(file.clone()) {
-            open.extend(modules_of(&file, is_root).into_iter().map(|module| (module, false)));
+            open.extend(
+                modules_of(&file, is_root)
+                    .into_iter()
+                    .map(|module| (module, false)),
+            );
         }
     }
     let root = root().canonicalize().expect("the repository exists");
-    let dead: Vec<_> = rust_files().iter().filter_map(|f| f.canonicalize().ok()).filter(|f| !reached.contains(f)).collect();
-    assert!(dead.is_empty(), "no crate compiles these files: {:?}", dead.iter().map(|f| f.strip_prefix(&root)).collect::<Vec<_>>());
+    let dead: Vec<_> = rust_files()
+        .iter()
+        .filter_map(|f| f.canonicalize().ok())
+        .filter(|f| !reached.contains(f))
+        .collect();
+    assert!(
+        dead.is_empty(),
+        "no crate compiles these files: {:?}",
+        dead.iter()
+            .map(|f| f.strip_prefix(&root))
+            .collect::<Vec<_>>()
+    );
 }
 
 #[test]
@@ -312,9 +547,15 @@ fn only_shared_cluster_has_clients_that_can_write_to_a_cluster() {
     let mut writers = 0;
     for package in metadata()["packages"].as_array().expect("a list") {
         let name = package["name"].as_str().expect("a name");
-        if ["kube", "aws-sigv4"].iter().any(|client| dependencies[name].contains(*client)) {
+        if ["kube", "aws-sigv4"]
+            .iter()
+            .any(|client| dependencies[name].contains(*client))
+        {
             let manifest = Path::new(package["manifest_path"].as_str().expect("a path"));
-            assert!(manifest.starts_with(root().join("shared/cluster")), "{name} has a client for a cluster");
+            assert!(
+                manifest.starts_with(root().join("shared/cluster")),
+                "{name} has a client for a cluster"
+            );
             writers += 1;
         }
     }
@@ -326,7 +567,12 @@ fn only_shared_cluster_has_clients_that_can_write_to_a_cluster() {
 fn pure_crates_ban_clocks() {
     let metadata = metadata();
     for name in PURE {
-        let package = metadata["packages"].as_array().expect("a list").iter().find(|package| package["name"] == *name).expect("a member");
+        let package = metadata["packages"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .find(|package| package["name"] == *name)
+            .expect("a member");
         let manifest = Path::new(package["manifest_path"].as_str().expect("a path"));
         let bans = std::fs::read_to_string(manifest.with_file_name("clippy.toml")).expect(name);
         for clock in ["SystemTime::now", "Instant::now"] {

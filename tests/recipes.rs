@@ -1,5 +1,5 @@
-//! Checks the Collector configurations in the manual. The accepted keys come from the configuration schemas of Collector 0.158 and of
-//! Helm chart 0.170.
+//! Checks the Collector configurations in the manual. The accepted keys come from the configuration
+//! schemas of Collector 0.158 and of Helm chart 0.170.
 
 use serde_json::{Map, Value};
 
@@ -34,55 +34,132 @@ const TLS: &[&str] = &[
     "server_name_override",
 ];
 /// Settings of the processor `batch`, from `processor/batchprocessor/config.go` of Collector 0.156.
-const BATCH: &[&str] = &["metadata_cardinality_limit", "metadata_keys", "send_batch_max_size", "send_batch_size", "timeout"];
+const BATCH: &[&str] = &[
+    "metadata_cardinality_limit",
+    "metadata_keys",
+    "send_batch_max_size",
+    "send_batch_size",
+    "timeout",
+];
 const PIPELINE: &[&str] = &["exporters", "processors", "receivers"];
-const CHART: &[&str] =
-    &["command", "config", "extraEnvs", "extraVolumeMounts", "extraVolumes", "image", "mode", "presets", "replicaCount", "resources"];
-const PRESETS: &[&str] =
-    &["clusterMetrics", "hostMetrics", "kubeletMetrics", "kubernetesAttributes", "kubernetesEvents", "logsCollection", "resourceDetection"];
+const CHART: &[&str] = &[
+    "command",
+    "config",
+    "extraEnvs",
+    "extraVolumeMounts",
+    "extraVolumes",
+    "image",
+    "mode",
+    "presets",
+    "replicaCount",
+    "resources",
+];
+const PRESETS: &[&str] = &[
+    "clusterMetrics",
+    "hostMetrics",
+    "kubeletMetrics",
+    "kubernetesAttributes",
+    "kubernetesEvents",
+    "logsCollection",
+    "resourceDetection",
+];
 /// Pipelines that the chart configures by default.
 const CHART_PIPELINES: &[&str] = &["logs", "metrics", "traces"];
 
 fn recipes() -> Vec<Map<String, Value>> {
-    let blocks = MANUAL.split("```yaml\n").skip(1).filter_map(|rest| rest.split_once("```"));
-    blocks.map(|(yaml, _)| serde_saphyr::from_str(yaml).unwrap_or_else(|error| panic!("{error}\n{yaml}"))).collect()
+    let blocks = MANUAL
+        .split("```yaml\n")
+        .skip(1)
+        .filter_map(|rest| rest.split_once("```"));
+    blocks
+        .map(|(yaml, _)| {
+            serde_saphyr::from_str(yaml).unwrap_or_else(|error| panic!("{error}\n{yaml}"))
+        })
+        .collect()
 }
 
 /// Returns the fields of an object. Panics if a key is unknown.
 fn known<'a>(value: &'a Value, keys: &[&str], what: &str) -> &'a Map<String, Value> {
-    let fields = value.as_object().unwrap_or_else(|| panic!("{what} is no object: {value}"));
-    let unknown: Vec<_> = fields.keys().filter(|key| !keys.contains(&key.as_str())).collect();
-    assert!(unknown.is_empty(), "the Collector knows no {unknown:?} in {what}");
+    let fields = value
+        .as_object()
+        .unwrap_or_else(|| panic!("{what} is no object: {value}"));
+    let unknown: Vec<_> = fields
+        .keys()
+        .filter(|key| !keys.contains(&key.as_str()))
+        .collect();
+    assert!(
+        unknown.is_empty(),
+        "the Collector knows no {unknown:?} in {what}"
+    );
     fields
 }
 
 /// Checks a Collector configuration and returns the names of its pipelines.
 fn check(config: &Value) -> Vec<&str> {
-    let sections = known(config, &["exporters", "processors", "service"], "the configuration");
-    let processors = sections.get("processors").and_then(Value::as_object).cloned().unwrap_or_default();
+    let sections = known(
+        config,
+        &["exporters", "processors", "service"],
+        "the configuration",
+    );
+    let processors = sections
+        .get("processors")
+        .and_then(Value::as_object)
+        .cloned()
+        .unwrap_or_default();
     for (name, processor) in &processors {
-        assert_eq!(name.split('/').next(), Some("batch"), "{name} is another processor");
+        assert_eq!(
+            name.split('/').next(),
+            Some("batch"),
+            "{name} is another processor"
+        );
         known(processor, BATCH, name);
     }
-    let exporters = sections["exporters"].as_object().expect("exporters by name");
+    let exporters = sections["exporters"]
+        .as_object()
+        .expect("exporters by name");
     for (name, exporter) in exporters {
-        assert!(["otlphttp", "otlp_http"].contains(&name.split('/').next().unwrap()), "{name} is another exporter");
+        assert!(
+            ["otlphttp", "otlp_http"].contains(&name.split('/').next().unwrap()),
+            "{name} is another exporter"
+        );
         let exporter = known(exporter, EXPORTER, name);
         let endpoint = exporter["endpoint"].as_str().unwrap();
-        assert!(endpoint.starts_with("http") && !endpoint.contains("/v1/"), "{endpoint}: the exporter adds the path");
-        assert!(exporter["headers"]["authorization"].as_str().unwrap().starts_with("Bearer "));
+        assert!(
+            endpoint.starts_with("http") && !endpoint.contains("/v1/"),
+            "{endpoint}: the exporter adds the path"
+        );
+        assert!(
+            exporter["headers"]["authorization"]
+                .as_str()
+                .unwrap()
+                .starts_with("Bearer ")
+        );
         if let Some(tls) = exporter.get("tls") {
             known(tls, TLS, "tls");
         }
     }
-    let pipelines = known(&sections["service"], &["pipelines"], "service")["pipelines"].as_object().unwrap();
+    let pipelines = known(&sections["service"], &["pipelines"], "service")["pipelines"]
+        .as_object()
+        .unwrap();
     for (name, pipeline) in pipelines {
-        assert!(CHART_PIPELINES.contains(&name.split('/').next().unwrap()), "{name} is no signal");
+        assert!(
+            CHART_PIPELINES.contains(&name.split('/').next().unwrap()),
+            "{name} is no signal"
+        );
         let pipeline = known(pipeline, PIPELINE, name);
         for (part, defined) in [("exporters", exporters), ("processors", &processors)] {
-            let used = pipeline.get(part).and_then(Value::as_array).into_iter().flatten();
-            let missing: Vec<_> = used.filter(|used| !defined.contains_key(used.as_str().unwrap())).collect();
-            assert!(missing.is_empty(), "{name} uses {part} that are not there: {missing:?}");
+            let used = pipeline
+                .get(part)
+                .and_then(Value::as_array)
+                .into_iter()
+                .flatten();
+            let missing: Vec<_> = used
+                .filter(|used| !defined.contains_key(used.as_str().unwrap()))
+                .collect();
+            assert!(
+                missing.is_empty(),
+                "{name} uses {part} that are not there: {missing:?}"
+            );
         }
         assert!(pipeline["exporters"].is_array(), "{name} leads nowhere");
     }
@@ -91,27 +168,52 @@ fn check(config: &Value) -> Vec<&str> {
 
 #[test]
 fn the_collector_accepts_every_recipe() {
-    let (charts, configurations): (Vec<_>, Vec<_>) = recipes().into_iter().partition(|recipe| recipe.contains_key("mode"));
-    assert_eq!((charts.len(), configurations.len()), (2, 1), "the manual has other recipes: check them too");
+    let (charts, configurations): (Vec<_>, Vec<_>) = recipes()
+        .into_iter()
+        .partition(|recipe| recipe.contains_key("mode"));
+    assert_eq!(
+        (charts.len(), configurations.len()),
+        (2, 1),
+        "the manual has other recipes: check them too"
+    );
     for chart in charts.into_iter().map(Value::Object) {
         let values = known(&chart, CHART, "the chart's values");
         assert!(["daemonset", "deployment"].contains(&values["mode"].as_str().unwrap()));
         let presets = known(&values["presets"], PRESETS, "presets");
-        assert!(presets.values().all(|preset| preset["enabled"].is_boolean()));
+        assert!(
+            presets
+                .values()
+                .all(|preset| preset["enabled"].is_boolean())
+        );
         // The second Helm release reads its configuration from the file of the first one.
         if let Some(config) = values.get("config") {
-            assert!(check(config).iter().all(|pipeline| CHART_PIPELINES.contains(pipeline)), "the chart gives other pipelines no receiver");
+            assert!(
+                check(config)
+                    .iter()
+                    .all(|pipeline| CHART_PIPELINES.contains(pipeline)),
+                "the chart gives other pipelines no receiver"
+            );
         }
     }
     for configuration in configurations {
         let configuration = Value::Object(configuration);
         for pipeline in check(&configuration) {
-            assert!(!CHART_PIPELINES.contains(&pipeline), "{pipeline} would replace the user's own pipeline");
+            assert!(
+                !CHART_PIPELINES.contains(&pipeline),
+                "{pipeline} would replace the user's own pipeline"
+            );
             let pipeline = &configuration["service"]["pipelines"][pipeline];
             assert!(pipeline["receivers"].is_array(), "{pipeline} gets nothing");
-            // Without it, a full queue makes the receivers refuse what the user's own pipelines have taken.
-            let last = pipeline["processors"].as_array().and_then(|processors| processors.last()).and_then(Value::as_str);
-            assert!(last.is_some_and(|last| last.starts_with("batch/")), "{pipeline} passes errors on to the receivers");
+            // Without it, a full queue makes the receivers refuse what the user's own pipelines
+            // have taken.
+            let last = pipeline["processors"]
+                .as_array()
+                .and_then(|processors| processors.last())
+                .and_then(Value::as_str);
+            assert!(
+                last.is_some_and(|last| last.starts_with("batch/")),
+                "{pipeline} passes errors on to the receivers"
+            );
         }
     }
 }

@@ -14,7 +14,12 @@ use serde::de::DeserializeOwned;
 use std::path::Path;
 
 fn stored(name: &str) -> String {
-    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/stored").join(name)).unwrap()
+    std::fs::read_to_string(
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("tests/fixtures/stored")
+            .join(name),
+    )
+    .unwrap()
 }
 
 fn is_written_back<T: Serialize + DeserializeOwned>(name: &str) -> T {

@@ -93,7 +93,12 @@ pub struct NodeHandle {
 
 /// Binds the listener and starts the node.
 pub async fn serve(config: NodeConfig) -> Result<NodeHandle, NodeError> {
-    let listener = TcpListener::bind(&config.listen).await.map_err(|error| NodeError::Listen { address: config.listen.clone(), error })?;
+    let listener = TcpListener::bind(&config.listen)
+        .await
+        .map_err(|error| NodeError::Listen {
+            address: config.listen.clone(),
+            error,
+        })?;
     serve_on(listener, config).await
 }
 
@@ -102,32 +107,79 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
     let bad = |why: String| NodeError::Config { id: config.id, why };
     config.settings.validate()?;
     if !config.peers.contains_key(&config.id) {
-        return Err(bad("it is not among the peers; add its own address to them".to_owned()));
+        return Err(bad("it is not among the peers; add its own address to \
+                        them"
+            .to_owned()));
     }
     let ca_path = config.pki_dir.join("ca.pem");
-    let ca = picket_files::read_text(&ca_path).map_err(|error| PkiError::Io { path: ca_path, error })?;
+    let ca = picket_files::read_text(&ca_path).map_err(|error| PkiError::Io {
+        path: ca_path,
+        error,
+    })?;
     if config.settings.demonstration != pki::is_demonstration(&ca)? {
         let real = config.settings.demonstration;
-        let (is, says) = if real { ("a real one", "demonstration") } else { ("for demonstrations", "production") };
-        return Err(bad(format!("its CA is {is} but its settings are for {says}; use the other CA or change `demonstration`")));
+        let (is, says) = if real {
+            ("a real one", "demonstration")
+        } else {
+            ("for demonstrations", "production")
+        };
+        return Err(bad(format!(
+            "its CA is {is} but its settings are for {says}; use the other CA or change \
+             `demonstration`"
+        )));
     }
     let identity = Identity::read(&config.pki_dir, &Principal::Node(config.id))?;
     let signing_key = pki::signing_key(&config.pki_dir)?;
     let (dir, settings) = (config.data_dir.clone(), config.settings.clone());
-    let opened = tokio::task::spawn_blocking(move || Ok::<_, LogError>((DiskLog::open(&dir)?, <Machine>::open(&dir, settings)?))).await;
+    let opened = tokio::task::spawn_blocking(move || {
+        Ok::<_, LogError>((DiskLog::open(&dir)?, <Machine>::open(&dir, settings)?))
+    })
+    .await;
     let (log, machine) = opened.map_err(|e| NodeError::Raft(e.to_string()))??;
     let addresses = AddressBook::new(&config.peers).map_err(&bad)?;
-    let peers = Peers::new(config.id, &identity, addresses.clone(), &machine.settings_digest())?;
-    let address = listener.local_addr().map_err(|error| NodeError::Listen { address: config.listen.clone(), error })?;
+    let peers = Peers::new(
+        config.id,
+        &identity,
+        addresses.clone(),
+        &machine.settings_digest(),
+    )?;
+    let address = listener.local_addr().map_err(|error| NodeError::Listen {
+        address: config.listen.clone(),
+        error,
+    })?;
 
-    let raft_config = config.timers.for_node(config.id).raft_config().map_err(|e| bad(e.to_string()))?;
-    let raft = Raft::new(config.id, Arc::new(raft_config), peers.clone(), log.clone(), machine.clone()).await;
+    let raft_config = config
+        .timers
+        .for_node(config.id)
+        .raft_config()
+        .map_err(|e| bad(e.to_string()))?;
+    let raft = Raft::new(
+        config.id,
+        Arc::new(raft_config),
+        peers.clone(),
+        log.clone(),
+        machine.clone(),
+    )
+    .await;
     let raft = raft.map_err(|e| NodeError::Raft(e.to_string()))?;
 
-    let node = Arc::new(Node::new(config.id, raft.clone(), machine, peers, signing_key, pki::cluster_id(&ca)?, config.clock.clone()));
+    let node = Arc::new(Node::new(
+        config.id,
+        raft.clone(),
+        machine,
+        peers,
+        signing_key,
+        pki::cluster_id(&ca)?,
+        config.clock.clone(),
+    ));
     let stop = CancellationToken::new();
     let mut tasks = JoinSet::new();
-    tasks.spawn(api::listen::run(listener, Arc::new(identity.server()?), node.clone(), stop.clone()));
+    tasks.spawn(api::listen::run(
+        listener,
+        Arc::new(identity.server()?),
+        node.clone(),
+        stop.clone(),
+    ));
     let ticks = ticks::propose_ticks(node.clone(), config.timers.tick_ms, boot_id(config.id)?);
     let until = stop.clone();
     tasks.spawn(async move { _ = until.run_until_cancelled_owned(ticks).await });
@@ -140,9 +192,19 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
     let until = stop.clone();
     let following = follow_membership(raft.clone(), addresses);
     tasks.spawn(async move { _ = until.run_until_cancelled_owned(following).await });
-    let handle = NodeHandle { node, log, address, stop, tasks };
+    let handle = NodeHandle {
+        node,
+        log,
+        address,
+        stop,
+        tasks,
+    };
     if config.bootstrap {
-        let members: BTreeMap<u64, BasicNode> = config.peers.iter().map(|(id, address)| (*id, BasicNode::new(address))).collect();
+        let members: BTreeMap<u64, BasicNode> = config
+            .peers
+            .iter()
+            .map(|(id, address)| (*id, BasicNode::new(address)))
+            .collect();
         match raft.initialize(members).await {
             // The log or the vote is not empty: the group already exists.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
@@ -174,8 +236,13 @@ async fn follow_membership(raft: Raft, addresses: AddressBook) {
 /// an earlier run.
 fn boot_id(node: u64) -> Result<String, NodeError> {
     let mut random = [0; 8];
-    let filled = rustls::crypto::ring::default_provider().secure_random.fill(&mut random);
-    filled.map_err(|_| NodeError::Config { id: node, why: "the system's random number generator failed".to_owned() })?;
+    let filled = rustls::crypto::ring::default_provider()
+        .secure_random
+        .fill(&mut random);
+    filled.map_err(|_| NodeError::Config {
+        id: node,
+        why: "the system's random number generator failed".to_owned(),
+    })?;
     Ok(format!("tick-{node}-{}", hex::encode(random)))
 }
 
@@ -198,7 +265,9 @@ impl NodeHandle {
     /// Returns true if the node can answer a client now: a quorum confirms the leader, and this
     /// node has applied all committed entries.
     pub async fn is_serving(&self) -> bool {
-        api::reads::linearize(&self.node, "readiness check").await.is_ok()
+        api::reads::linearize(&self.node, "readiness check")
+            .await
+            .is_ok()
     }
 
     /// Raft handle, for metrics and tests.

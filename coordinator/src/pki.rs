@@ -3,7 +3,8 @@
 use ed25519_dalek::{SigningKey, VerifyingKey};
 use picket_core::ids::Principal;
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose,
 };
 use sha2::{Digest as _, Sha256};
 use std::fs::{self, OpenOptions};
@@ -61,20 +62,39 @@ pub fn init(dir: &Path, principals: &[Principal], hosts: &[String]) -> Result<()
     make(dir, PRODUCTION_NAME, principals, hosts)
 }
 
-fn make(dir: &Path, ca_name: &str, principals: &[Principal], hosts: &[String]) -> Result<(), PkiError> {
-    fs::create_dir_all(dir).map_err(|error| PkiError::Io { path: dir.to_owned(), error })?;
+fn make(
+    dir: &Path,
+    ca_name: &str,
+    principals: &[Principal],
+    hosts: &[String],
+) -> Result<(), PkiError> {
+    fs::create_dir_all(dir).map_err(|error| PkiError::Io {
+        path: dir.to_owned(),
+        error,
+    })?;
     let ca_path = dir.join("ca.pem");
     if ca_path.exists() {
         return Err(PkiError::Exists(ca_path));
     }
-    let failed = |error| PkiError::Certificate { who: ca_name.to_owned(), error };
+    let failed = |error| PkiError::Certificate {
+        who: ca_name.to_owned(),
+        error,
+    };
     let ca_key = KeyPair::generate().map_err(failed)?;
     let mut ca = CertificateParams::default();
     ca.distinguished_name = common_name(ca_name);
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    ca.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
+    ca.key_usages = vec![
+        KeyUsagePurpose::KeyCertSign,
+        KeyUsagePurpose::CrlSign,
+        KeyUsagePurpose::DigitalSignature,
+    ];
     let ca_certificate = ca.self_signed(&ca_key).map_err(failed)?;
-    write(&dir.join("ca.key"), ca_key.serialize_pem().as_bytes(), 0o600)?;
+    write(
+        &dir.join("ca.key"),
+        ca_key.serialize_pem().as_bytes(),
+        0o600,
+    )?;
     let issuer = Issuer::new(ca, ca_key);
     for principal in principals {
         certify(dir, &issuer, principal, hosts)?;
@@ -90,25 +110,35 @@ fn make(dir: &Path, ca_name: &str, principals: &[Principal], hosts: &[String]) -
 /// # Errors
 /// `Exists` if one of them already has a certificate there. Nothing is created then.
 pub fn issue(dir: &Path, principals: &[Principal], hosts: &[String]) -> Result<(), PkiError> {
-    let taken = principals.iter().map(|p| dir.join(format!("{}.pem", p.file_stem()))).find(|path| path.exists());
+    let taken = principals
+        .iter()
+        .map(|p| dir.join(format!("{}.pem", p.file_stem())))
+        .find(|path| path.exists());
     if let Some(path) = taken {
         return Err(PkiError::Exists(path));
     }
     let issuer = issuer(dir)?;
-    principals.iter().try_for_each(|principal| certify(dir, &issuer, principal, hosts))
+    principals
+        .iter()
+        .try_for_each(|principal| certify(dir, &issuer, principal, hosts))
 }
 
 /// File stem of the certificate that the gateway presents to senders of telemetry.
 pub const GATEWAY_TLS: &str = "gateway-tls";
 
-/// Creates the certificate and key with which the gateway serves TLS under the names `hosts`, and replaces existing ones. The certificate
-/// names no principal, so the coordinator accepts no commands with it.
+/// Creates the certificate and key with which the gateway serves TLS under the names `hosts`, and
+/// replaces existing ones. The certificate names no principal, so the coordinator accepts no
+/// commands with it.
 ///
 /// # Errors
-/// Returns an error if `dir` does not contain `ca.pem` and `ca.key`, or a host is not a valid name or address.
+/// Returns an error if `dir` does not contain `ca.pem` and `ca.key`, or a host is not a valid name
+/// or address.
 pub fn issue_gateway_tls(dir: &Path, hosts: &[String]) -> Result<(), PkiError> {
     let issuer = issuer(dir)?;
-    let failed = |error| PkiError::Certificate { who: GATEWAY_TLS.to_owned(), error };
+    let failed = |error| PkiError::Certificate {
+        who: GATEWAY_TLS.to_owned(),
+        error,
+    };
     let mut params = CertificateParams::new(hosts).map_err(failed)?;
     params.distinguished_name = common_name(GATEWAY_TLS);
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
@@ -116,8 +146,16 @@ pub fn issue_gateway_tls(dir: &Path, hosts: &[String]) -> Result<(), PkiError> {
     params.use_authority_key_identifier_extension = true;
     let key = KeyPair::generate().map_err(failed)?;
     let certificate = params.signed_by(&key, &issuer).map_err(failed)?;
-    write(&dir.join(format!("{GATEWAY_TLS}.key")), key.serialize_pem().as_bytes(), 0o600)?;
-    write(&dir.join(format!("{GATEWAY_TLS}.pem")), certificate.pem().as_bytes(), 0o644)
+    write(
+        &dir.join(format!("{GATEWAY_TLS}.key")),
+        key.serialize_pem().as_bytes(),
+        0o600,
+    )?;
+    write(
+        &dir.join(format!("{GATEWAY_TLS}.pem")),
+        certificate.pem().as_bytes(),
+        0o644,
+    )
 }
 
 fn issuer(dir: &Path) -> Result<Issuer<'static, KeyPair>, PkiError> {
@@ -125,18 +163,39 @@ fn issuer(dir: &Path) -> Result<Issuer<'static, KeyPair>, PkiError> {
         let path = dir.join(name);
         picket_files::read_text(&path).map_err(|error| PkiError::Io { path, error })
     };
-    let failed = |error| PkiError::Certificate { who: "the CA".to_owned(), error };
+    let failed = |error| PkiError::Certificate {
+        who: "the CA".to_owned(),
+        error,
+    };
     let key = KeyPair::from_pem(&read("ca.key")?).map_err(failed)?;
     Issuer::from_ca_cert_pem(&read("ca.pem")?, key).map_err(failed)
 }
 
-fn certify(dir: &Path, issuer: &Issuer<'_, KeyPair>, principal: &Principal, hosts: &[String]) -> Result<(), PkiError> {
-    let failed = |error| PkiError::Certificate { who: principal.to_string(), error };
+fn certify(
+    dir: &Path,
+    issuer: &Issuer<'_, KeyPair>,
+    principal: &Principal,
+    hosts: &[String],
+) -> Result<(), PkiError> {
+    let failed = |error| PkiError::Certificate {
+        who: principal.to_string(),
+        error,
+    };
     let key = KeyPair::generate().map_err(failed)?;
-    let certificate = params_of(principal, hosts).and_then(|p| p.signed_by(&key, issuer)).map_err(failed)?;
+    let certificate = params_of(principal, hosts)
+        .and_then(|p| p.signed_by(&key, issuer))
+        .map_err(failed)?;
     let stem = principal.file_stem();
-    write(&dir.join(format!("{stem}.key")), key.serialize_pem().as_bytes(), 0o600)?;
-    write(&dir.join(format!("{stem}.pem")), certificate.pem().as_bytes(), 0o644)
+    write(
+        &dir.join(format!("{stem}.key")),
+        key.serialize_pem().as_bytes(),
+        0o600,
+    )?;
+    write(
+        &dir.join(format!("{stem}.pem")),
+        certificate.pem().as_bytes(),
+        0o644,
+    )
 }
 
 /// Creates a new permit-signing key. The old one is kept next to it, with the suffix
@@ -155,16 +214,28 @@ pub fn replace_signing_key(dir: &Path, old_suffix: &str) -> Result<(), PkiError>
 /// # Errors
 /// Returns an error if the text is not a PEM certificate.
 pub fn cluster_id(ca_pem: &str) -> Result<String, PkiError> {
-    let (_, pem) = x509_parser::pem::parse_x509_pem(ca_pem.as_bytes()).map_err(|e| PkiError::NoCertificate(e.to_string()))?;
+    let (_, pem) = x509_parser::pem::parse_x509_pem(ca_pem.as_bytes())
+        .map_err(|e| PkiError::NoCertificate(e.to_string()))?;
     Ok(hex::encode(&Sha256::digest(&pem.contents)[..16]))
 }
 
 fn new_signing_key(dir: &Path) -> Result<(), PkiError> {
     let mut seed = [0; 32];
-    rustls::crypto::ring::default_provider().secure_random.fill(&mut seed).map_err(|_| PkiError::Randomness)?;
+    rustls::crypto::ring::default_provider()
+        .secure_random
+        .fill(&mut seed)
+        .map_err(|_| PkiError::Randomness)?;
     let signing = SigningKey::from_bytes(&seed);
-    write(&dir.join("permit-signing.key"), hex::encode(seed).as_bytes(), 0o600)?;
-    write(&dir.join("permit-verify.pub"), hex::encode(signing.verifying_key().to_bytes()).as_bytes(), 0o644)
+    write(
+        &dir.join("permit-signing.key"),
+        hex::encode(seed).as_bytes(),
+        0o600,
+    )?;
+    write(
+        &dir.join("permit-verify.pub"),
+        hex::encode(signing.verifying_key().to_bytes()).as_bytes(),
+        0o644,
+    )
 }
 
 fn common_name(name: &str) -> DistinguishedName {
@@ -176,10 +247,18 @@ fn common_name(name: &str) -> DistinguishedName {
 fn params_of(principal: &Principal, hosts: &[String]) -> Result<CertificateParams, rcgen::Error> {
     // Only the certificates of nodes are valid for servers.
     let mut params = if let Principal::Node(id) = principal {
-        let mut names = vec![node_host(*id), "localhost".to_owned(), "127.0.0.1".to_owned(), "::1".to_owned()];
+        let mut names = vec![
+            node_host(*id),
+            "localhost".to_owned(),
+            "127.0.0.1".to_owned(),
+            "::1".to_owned(),
+        ];
         names.extend(hosts.iter().cloned());
         let mut params = CertificateParams::new(names)?;
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
         params
     } else {
         let mut params = CertificateParams::default();
@@ -207,7 +286,10 @@ fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<(), PkiError> {
         .mode(mode)
         .open(path)
         .and_then(|mut file| file.write_all(bytes))
-        .map_err(|error| PkiError::Io { path: path.to_owned(), error })
+        .map_err(|error| PkiError::Io {
+            path: path.to_owned(),
+            error,
+        })
 }
 
 /// Returns true for a demonstration CA.
@@ -215,14 +297,24 @@ fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<(), PkiError> {
 /// # Errors
 /// Returns an error if the text is not a certificate.
 pub fn is_demonstration(ca_pem: &str) -> Result<bool, PkiError> {
-    let (_, pem) = x509_parser::pem::parse_x509_pem(ca_pem.as_bytes()).map_err(|e| PkiError::NoCertificate(e.to_string()))?;
-    let certificate = pem.parse_x509().map_err(|e| PkiError::NoCertificate(e.to_string()))?;
-    let name = certificate.subject().iter_common_name().next().and_then(|n| n.as_str().ok());
+    let (_, pem) = x509_parser::pem::parse_x509_pem(ca_pem.as_bytes())
+        .map_err(|e| PkiError::NoCertificate(e.to_string()))?;
+    let certificate = pem
+        .parse_x509()
+        .map_err(|e| PkiError::NoCertificate(e.to_string()))?;
+    let name = certificate
+        .subject()
+        .iter_common_name()
+        .next()
+        .and_then(|n| n.as_str().ok());
     Ok(name == Some(DEMONSTRATION_NAME))
 }
 
 fn hex_key(path: &Path) -> Result<[u8; 32], PkiError> {
-    let text = picket_files::read_text(path).map_err(|error| PkiError::Io { path: path.to_owned(), error })?;
+    let text = picket_files::read_text(path).map_err(|error| PkiError::Io {
+        path: path.to_owned(),
+        error,
+    })?;
     let bytes = hex::decode(text.trim()).map_err(|_| PkiError::Key(path.to_owned()))?;
     bytes.try_into().map_err(|_| PkiError::Key(path.to_owned()))
 }
@@ -232,7 +324,9 @@ fn hex_key(path: &Path) -> Result<[u8; 32], PkiError> {
 /// # Errors
 /// Returns an error if `permit-signing.key` is missing or invalid.
 pub fn signing_key(dir: &Path) -> Result<SigningKey, PkiError> {
-    Ok(SigningKey::from_bytes(&hex_key(&dir.join("permit-signing.key"))?))
+    Ok(SigningKey::from_bytes(&hex_key(
+        &dir.join("permit-signing.key"),
+    )?))
 }
 
 /// Reads the key that actuators verify permits with.
@@ -256,21 +350,44 @@ mod tests {
     #[test]
     fn creates_certificate_and_private_key_per_principal() {
         let dir = tempfile::tempdir().unwrap();
-        let all = [Principal::Node(1), Principal::Agent(AgentKind::Sre), Principal::Human("kim/../x".into())];
+        let all = [
+            Principal::Node(1),
+            Principal::Agent(AgentKind::Sre),
+            Principal::Human("kim/../x".into()),
+        ];
         init(dir.path(), &all, &["coordinator.example".into()]).unwrap();
         for principal in &all {
             let stem = principal.file_stem();
             let pem = fs::read(dir.path().join(format!("{stem}.pem"))).unwrap();
-            assert_eq!(&principal_of(&CertificateDer::from_pem_slice(&pem).unwrap()).unwrap(), principal);
-            let mode = fs::metadata(dir.path().join(format!("{stem}.key"))).unwrap().permissions().mode();
+            assert_eq!(
+                &principal_of(&CertificateDer::from_pem_slice(&pem).unwrap()).unwrap(),
+                principal
+            );
+            let mode = fs::metadata(dir.path().join(format!("{stem}.key")))
+                .unwrap()
+                .permissions()
+                .mode();
             assert_eq!(mode & 0o777, 0o600);
             let identity = Identity::read(dir.path(), principal).unwrap();
             identity.server().unwrap();
             identity.client().unwrap();
         }
-        assert_eq!(fs::metadata(dir.path().join("permit-signing.key")).unwrap().permissions().mode() & 0o777, 0o600);
-        assert_eq!(signing_key(dir.path()).unwrap().verifying_key(), verifying_key(dir.path()).unwrap());
-        assert!(matches!(init(dir.path(), &all, &[]), Err(PkiError::Exists(_))));
+        assert_eq!(
+            fs::metadata(dir.path().join("permit-signing.key"))
+                .unwrap()
+                .permissions()
+                .mode()
+                & 0o777,
+            0o600
+        );
+        assert_eq!(
+            signing_key(dir.path()).unwrap().verifying_key(),
+            verifying_key(dir.path()).unwrap()
+        );
+        assert!(matches!(
+            init(dir.path(), &all, &[]),
+            Err(PkiError::Exists(_))
+        ));
     }
 
     #[test]
@@ -292,7 +409,10 @@ mod tests {
         check(&Principal::Node(1));
         check(&Principal::Node(4));
         let both = [Principal::Node(5), Principal::Node(4)];
-        assert!(matches!(issue(dir.path(), &both, &[]), Err(PkiError::Exists(_))));
+        assert!(matches!(
+            issue(dir.path(), &both, &[]),
+            Err(PkiError::Exists(_))
+        ));
         assert!(!dir.path().join("node-5.pem").exists());
     }
 
@@ -315,7 +435,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         init_demo(&dir.path().join("demo"), &[], &[]).unwrap();
         init(&dir.path().join("real"), &[], &[]).unwrap();
-        let ca = |name: &str| picket_files::read_text(dir.path().join(name).join("ca.pem")).unwrap();
+        let ca =
+            |name: &str| picket_files::read_text(dir.path().join(name).join("ca.pem")).unwrap();
         assert!(is_demonstration(&ca("demo")).unwrap());
         assert!(!is_demonstration(&ca("real")).unwrap());
         assert!(is_demonstration("not a certificate").is_err());

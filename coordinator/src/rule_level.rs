@@ -25,22 +25,40 @@ pub async fn raise_when_supported<C: Host>(node: Arc<Node<C>>, boot: String) {
         if now >= RuleLevel::NEWEST || !node.raft.is_leader() {
             continue;
         }
-        let Some(level) = supported_by_all(&node).await.filter(|level| *level > now) else { continue };
-        let request = Request { request_id: RequestId(format!("{boot}-{turn}")), command: Command::RaiseRules { level: level.0 } };
+        let Some(level) = supported_by_all(&node).await.filter(|level| *level > now) else {
+            continue;
+        };
+        let request = Request {
+            request_id: RequestId(format!("{boot}-{turn}")),
+            command: Command::RaiseRules { level: level.0 },
+        };
         let encoded = EncodedRequest::new(&request).map_err(|e| e.to_string());
-        match encoded.and_then(|raise| node.to_log_command(Principal::Node(node.id), raise).map_err(|e| e.to_string())) {
+        match encoded.and_then(|raise| {
+            node.to_log_command(Principal::Node(node.id), raise)
+                .map_err(|e| e.to_string())
+        }) {
             Ok(proposed) => match node.raft.client_write(proposed).await {
-                Ok(_) => tracing::info!(level = level.0, "every coordinator node knows the newer rules; raised the rule level"),
+                Ok(_) => tracing::info!(
+                    level = level.0,
+                    "every coordinator node knows the newer rules; raised the rule level"
+                ),
                 Err(error) => tracing::debug!(%error, "failed to raise the rule level; will retry"),
             },
-            Err(error) => tracing::error!(%error, "cannot serialise the command that raises the rule level"),
+            Err(error) => {
+                tracing::error!(%error, "cannot serialise the command that raises the rule level")
+            }
         }
     }
 }
 
 /// Returns the newest level that every member supports. `None` if one of them does not answer.
 async fn supported_by_all<C: Host>(node: &Node<C>) -> Option<RuleLevel> {
-    let membership = node.raft.server_metrics().borrow_watched().membership_config.clone();
+    let membership = node
+        .raft
+        .server_metrics()
+        .borrow_watched()
+        .membership_config
+        .clone();
     let mut known = RuleLevel::NEWEST;
     for (id, _) in membership.nodes().filter(|(id, _)| **id != node.id) {
         known = known.min(node.peers.rule_level(*id, CALL_TIMEOUT).await.ok()?);

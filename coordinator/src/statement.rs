@@ -1,6 +1,8 @@
-//! Signs statements with the key of a certificate. This proves who made a decision that the coordinator does not process.
+//! Signs statements with the key of a certificate. This proves who made a decision that the
+//! coordinator does not process.
 //!
-//! A signature is text: the signer's certificates and the signature itself in hexadecimal, separated by full stops.
+//! A signature is text: the signer's certificates and the signature itself in hexadecimal,
+//! separated by full stops.
 
 use crate::tls::{Identity, TlsError, principal_of};
 use picket_core::ids::Principal;
@@ -20,38 +22,73 @@ fn unusable(why: impl std::fmt::Display) -> TlsError {
 }
 
 impl Identity {
-    /// Signs a statement. The statement must begin with its purpose, so that the signature cannot be reused for another purpose.
+    /// Signs a statement. The statement must begin with its purpose, so that the signature cannot
+    /// be reused for another purpose.
     ///
     /// # Errors
     /// Returns an error if the key cannot sign.
     pub fn sign(&self, statement: &[u8]) -> Result<String, TlsError> {
         let provider = provider();
-        let key = provider.key_provider.load_private_key(self.key().clone_key()).map_err(unusable)?;
-        let signer = key.choose_scheme(&provider.signature_verification_algorithms.supported_schemes());
-        let signature = signer.ok_or_else(|| unusable("the key has an unknown type"))?.sign(statement).map_err(unusable)?;
-        let parts: Vec<_> = self.chain().iter().map(hex::encode).chain([hex::encode(signature)]).collect();
+        let key = provider
+            .key_provider
+            .load_private_key(self.key().clone_key())
+            .map_err(unusable)?;
+        let signer = key.choose_scheme(
+            &provider
+                .signature_verification_algorithms
+                .supported_schemes(),
+        );
+        let signature = signer
+            .ok_or_else(|| unusable("the key has an unknown type"))?
+            .sign(statement)
+            .map_err(unusable)?;
+        let parts: Vec<_> = self
+            .chain()
+            .iter()
+            .map(hex::encode)
+            .chain([hex::encode(signature)])
+            .collect();
         Ok(parts.join("."))
     }
 
-    /// Returns the principal that signed the statement. Its certificate must come from this identity's CA, as for a TLS connection.
+    /// Returns the principal that signed the statement. Its certificate must come from this
+    /// identity's CA, as for a TLS connection.
     ///
     /// # Errors
-    /// Returns an error if the certificate is not valid now, or the signature does not match the statement.
+    /// Returns an error if the certificate is not valid now, or the signature does not match the
+    /// statement.
     pub fn signer_of(&self, statement: &[u8], signature: &str) -> Result<Principal, TlsError> {
         if signature.len() > TEXT_MAX {
             return Err(unusable("the signature is too long"));
         }
-        let parts: Vec<Vec<u8>> = signature.split('.').map(hex::decode).collect::<Result<_, _>>().map_err(unusable)?;
-        let [certificate, others @ .., signature] = parts.as_slice() else { return Err(unusable("the signature has no certificate")) };
+        let parts: Vec<Vec<u8>> = signature
+            .split('.')
+            .map(hex::decode)
+            .collect::<Result<_, _>>()
+            .map_err(unusable)?;
+        let [certificate, others @ .., signature] = parts.as_slice() else {
+            return Err(unusable("the signature has no certificate"));
+        };
         let certificate = CertificateDer::from(certificate.as_slice());
-        let others: Vec<_> = others.iter().map(|other| CertificateDer::from(other.as_slice())).collect();
+        let others: Vec<_> = others
+            .iter()
+            .map(|other| CertificateDer::from(other.as_slice()))
+            .collect();
         let provider = provider();
         let algorithms = provider.signature_verification_algorithms;
-        let verifier = WebPkiClientVerifier::builder_with_provider(self.roots(), provider.into()).build().map_err(unusable)?;
-        verifier.verify_client_cert(&certificate, &others, UnixTime::now()).map_err(unusable)?;
+        let verifier = WebPkiClientVerifier::builder_with_provider(self.roots(), provider.into())
+            .build()
+            .map_err(unusable)?;
+        verifier
+            .verify_client_cert(&certificate, &others, UnixTime::now())
+            .map_err(unusable)?;
         let (_, parsed) = x509_parser::parse_x509_certificate(&certificate).map_err(unusable)?;
         let key = parsed.public_key().subject_public_key.data.as_ref();
-        if !algorithms.all.iter().any(|algorithm| algorithm.verify_signature(key, statement, signature).is_ok()) {
+        if !algorithms.all.iter().any(|algorithm| {
+            algorithm
+                .verify_signature(key, statement, signature)
+                .is_ok()
+        }) {
             return Err(unusable("the signature does not match the statement"));
         }
         principal_of(&certificate)
@@ -70,18 +107,29 @@ mod tests {
         for dir in [&ours, &theirs] {
             pki::init(dir.path(), &[kim.clone(), dashboard.clone()], &[]).unwrap();
         }
-        let identity = |dir: &tempfile::TempDir, who: &Principal| Identity::read(dir.path(), who).unwrap();
+        let identity =
+            |dir: &tempfile::TempDir, who: &Principal| Identity::read(dir.path(), who).unwrap();
         let reader = identity(&ours, &dashboard);
         let signature = identity(&ours, &kim).sign(b"silence inc-1").unwrap();
         assert_eq!(reader.signer_of(b"silence inc-1", &signature).unwrap(), kim);
         assert!(reader.signer_of(b"silence inc-2", &signature).is_err());
         let foreign = identity(&theirs, &kim).sign(b"silence inc-1").unwrap();
-        assert!(reader.signer_of(b"silence inc-1", &foreign).is_err(), "another CA has issued the certificate");
+        assert!(
+            reader.signer_of(b"silence inc-1", &foreign).is_err(),
+            "another CA has issued the certificate"
+        );
         // The certificate of one person with the signature of another.
         let of_dashboard = reader.sign(b"silence inc-1").unwrap();
         let (certificate, _) = signature.split_once('.').unwrap();
         let (_, signed) = of_dashboard.split_once('.').unwrap();
-        for wrong in [certificate, &format!("{certificate}.{signed}"), "", ".", "x.y", &"ab.".repeat(TEXT_MAX)] {
+        for wrong in [
+            certificate,
+            &format!("{certificate}.{signed}"),
+            "",
+            ".",
+            "x.y",
+            &"ab.".repeat(TEXT_MAX),
+        ] {
             assert!(reader.signer_of(b"silence inc-1", wrong).is_err());
         }
     }

@@ -25,7 +25,8 @@ pub async fn propose_ticks<C: Host>(node: Arc<Node<C>>, every_ms: u64, boot: Str
         // Skip missed ticks.
         next = (next + every).max(C::now());
         C::sleep_until(next).await;
-        node.machine.read(|state| count_violations(state.violations()));
+        node.machine
+            .read(|state| count_violations(state.violations()));
         // Commands can be large. With `snapshot_every` alone, a restart might have to apply
         // gigabytes.
         if node.machine.bytes_since_snapshot() > SNAPSHOT_BYTES
@@ -39,9 +40,15 @@ pub async fn propose_ticks<C: Host>(node: Arc<Node<C>>, every_ms: u64, boot: Str
             continue;
         }
         count += 1;
-        let request = Request { request_id: RequestId(format!("{boot}-{count}")), command: Command::Tick };
+        let request = Request {
+            request_id: RequestId(format!("{boot}-{count}")),
+            command: Command::Tick,
+        };
         let encoded = EncodedRequest::new(&request).map_err(|e| e.to_string());
-        match encoded.and_then(|tick| node.to_log_command(Principal::Node(node.id), tick).map_err(|e| e.to_string())) {
+        match encoded.and_then(|tick| {
+            node.to_log_command(Principal::Node(node.id), tick)
+                .map_err(|e| e.to_string())
+        }) {
             // Wait for each commit: without a quorum, ticks would pile up in the log.
             Ok(proposed) => {
                 if let Err(error) = node.raft.client_write(proposed).await {
@@ -57,6 +64,7 @@ pub async fn propose_ticks<C: Host>(node: Arc<Node<C>>, every_ms: u64, boot: Str
 fn count_violations(violations: &BTreeMap<Invariant, u64>) {
     for invariant in Invariant::ALL {
         let count = violations.get(&invariant).copied().unwrap_or(0);
-        metrics::counter!("picket_invariant_violations_total", "id" => invariant.as_str()).absolute(count);
+        metrics::counter!("picket_invariant_violations_total", "id" => invariant.as_str())
+            .absolute(count);
     }
 }

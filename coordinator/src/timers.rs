@@ -40,7 +40,10 @@ impl RaftTimers {
     /// usually only one of them is busy with it.
     #[must_use]
     pub fn for_node(&self, id: u64) -> Self {
-        Self { snapshot_every: self.snapshot_every + self.snapshot_every / 8 * (id % 4), ..self.clone() }
+        Self {
+            snapshot_every: self.snapshot_every + self.snapshot_every / 8 * (id % 4),
+            ..self.clone()
+        }
     }
 
     /// Converts the timers into openraft's configuration.

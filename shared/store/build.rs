@@ -13,7 +13,9 @@ fn main() {
     if Path::new(DEBIAN).exists() {
         println!("cargo::rerun-if-changed={DEBIAN}");
     }
-    let folder = std::env::var_os("PICKET_POSTGRES").map(|folder| PathBuf::from(folder).join("share")).or_else(newest_of_debian);
+    let folder = std::env::var_os("PICKET_POSTGRES")
+        .map(|folder| PathBuf::from(folder).join("share"))
+        .or_else(newest_of_debian);
     if folder.is_some_and(|folder| folder.join("extension/vector.control").is_file()) {
         println!("cargo::rustc-cfg=has_pgvector");
     }
@@ -21,5 +23,8 @@ fn main() {
 
 fn newest_of_debian() -> Option<PathBuf> {
     let versions = std::fs::read_dir(DEBIAN).ok()?;
-    versions.filter_map(Result::ok).map(|version| version.path()).max()
+    versions
+        .filter_map(Result::ok)
+        .map(|version| version.path())
+        .max()
 }

@@ -13,8 +13,8 @@ use std::time::Duration;
 const SETTLED_MAX: usize = 50;
 /// How long `picket stop` reports progress.
 const STOP_PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum time for which `picket approve` waits for the action to start or end. It covers the delays of both the agent and the
-/// actuator.
+/// Maximum time for which `picket approve` waits for the action to start or end. It covers the
+/// delays of both the agent and the actuator.
 const ACTION_START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two queries.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -86,36 +86,91 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
         ActCommand::Approve { id, json } => {
             let client = user_client(wiring)?;
             let entries = client.entries(SETTLED_MAX).await?;
-            let entry = entries.into_iter().find(|e| e.id.as_str() == id).with_context(|| format!("no ledger entry `{id}`"))?;
+            let entry = entries
+                .into_iter()
+                .find(|e| e.id.as_str() == id)
+                .with_context(|| format!("no ledger entry `{id}`"))?;
             let stop_epoch = client.status().await?.stop.epoch;
             if !json {
-                println!("{}\n{}\ndigest {}", entry.proposal.sentence, entry.work.action().sentence(), entry.digest);
+                println!(
+                    "{}\n{}\ndigest {}",
+                    entry.proposal.sentence,
+                    entry.work.action().sentence(),
+                    entry.digest
+                );
             }
-            (Command::Approve { entry: entry.id, digest: entry.digest, stop_epoch }, "approved", json)
+            (
+                Command::Approve {
+                    entry: entry.id,
+                    digest: entry.digest,
+                    stop_epoch,
+                },
+                "approved",
+                json,
+            )
         }
-        ActCommand::Deny { id, why, json } => (Command::Deny { entry: id.as_str().into(), why: why.clone() }, "denied", json),
+        ActCommand::Deny { id, why, json } => (
+            Command::Deny {
+                entry: id.as_str().into(),
+                why: why.clone(),
+            },
+            "denied",
+            json,
+        ),
         ActCommand::Undo { id, json } => {
             let stop_epoch = user_client(wiring)?.status().await?.stop.epoch;
-            (Command::Undo { entry: id.as_str().into(), stop_epoch }, "undo requested", json)
+            (
+                Command::Undo {
+                    entry: id.as_str().into(),
+                    stop_epoch,
+                },
+                "undo requested",
+                json,
+            )
         }
         ActCommand::Resolve { id, how, json } => {
             let resolution = match how.as_str() {
                 "settled" => Resolution::Settled,
                 "failed" => Resolution::Failed,
-                _ => Resolution::Undo { stop_epoch: user_client(wiring)?.status().await?.stop.epoch },
+                _ => Resolution::Undo {
+                    stop_epoch: user_client(wiring)?.status().await?.stop.epoch,
+                },
             };
-            (Command::Resolve { entry: id.as_str().into(), resolution }, "resolved", json)
+            (
+                Command::Resolve {
+                    entry: id.as_str().into(),
+                    resolution,
+                },
+                "resolved",
+                json,
+            )
         }
         ActCommand::Stop { keep_undos, json } => {
-            let answer = super::submit(wiring, Command::Stop { keep_undos: *keep_undos }).await?;
-            return if *json { super::print_json(&answer) } else { print_stop_progress(wiring, *keep_undos).await };
+            let answer = super::submit(
+                wiring,
+                Command::Stop {
+                    keep_undos: *keep_undos,
+                },
+            )
+            .await?;
+            return if *json {
+                super::print_json(&answer)
+            } else {
+                print_stop_progress(wiring, *keep_undos).await
+            };
         }
         ActCommand::Resume { json } => {
             let stop = user_client(wiring)?.status().await?.stop;
             if stop.set && !json {
                 println!("STOP {} was set by {}", stop.epoch, stop.by);
             }
-            (Command::Resume { stop_epoch: stop.epoch }, "STOP is released; agents are in Observe", json)
+            (
+                Command::Resume {
+                    stop_epoch: stop.epoch,
+                },
+                "STOP is released; agents are in Observe",
+                json,
+            )
         }
     };
     let approved = match &command {
@@ -127,7 +182,10 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
         return super::print_json(&answer);
     }
     match answer {
-        Answer::Decided { decision: Decision::AwaitingApproval, .. } => {
+        Answer::Decided {
+            decision: Decision::AwaitingApproval,
+            ..
+        } => {
             println!("approval recorded; one more approval needed");
             return Ok(());
         }
@@ -139,15 +197,20 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until an approved action starts or ends, and returns a description. The agent and the actuator check the action again after
-/// the approval, and may still reject it.
+/// Waits until an approved action starts or ends, and returns a description. The agent and the
+/// actuator check the action again after the approval, and may still reject it.
 async fn wait_for_start(wiring: &Wiring, id: &EntryId) -> anyhow::Result<String> {
     let client = user_client(wiring)?;
     let until = tokio::time::Instant::now() + ACTION_START_TIMEOUT;
     while tokio::time::Instant::now() < until {
-        // Ignore errors, because the approval is already recorded and the coordinator may be unavailable only briefly.
+        // Ignore errors, because the approval is already recorded and the coordinator may be
+        // unavailable only briefly.
         let entries = client.entries(SETTLED_MAX).await.unwrap_or_default();
-        if let Some(message) = entries.iter().find(|entry| entry.id == *id).and_then(describe_result) {
+        if let Some(message) = entries
+            .iter()
+            .find(|entry| entry.id == *id)
+            .and_then(describe_result)
+        {
             return Ok(message);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -158,8 +221,14 @@ async fn wait_for_start(wiring: &Wiring, id: &EntryId) -> anyhow::Result<String>
 /// Describes the result of an approved action. Returns `None` while the action waits.
 fn describe_result(entry: &LedgerEntry) -> Option<String> {
     match entry.state {
-        EntryState::AwaitingApproval | EntryState::Approved | EntryState::Queued | EntryState::Permitted => None,
-        _ => Some(entry.why_not_done().map_or_else(|| "the action has started".to_owned(), |why| format!("not done: {why}"))),
+        EntryState::AwaitingApproval
+        | EntryState::Approved
+        | EntryState::Queued
+        | EntryState::Permitted => None,
+        _ => Some(entry.why_not_done().map_or_else(
+            || "the action has started".to_owned(),
+            |why| format!("not done: {why}"),
+        )),
     }
 }
 
@@ -195,11 +264,21 @@ async fn print_stop_progress(wiring: &Wiring, keep_undos: bool) -> anyhow::Resul
 }
 
 fn describe_stop(stop: &StopView) -> String {
-    let missing: Vec<_> = stop.fences_missing.iter().map(|cluster| cluster.as_str()).collect();
+    let missing: Vec<_> = stop
+        .fences_missing
+        .iter()
+        .map(|cluster| cluster.as_str())
+        .collect();
     match (stop.stopping, stop.open_claims) {
         (false, _) => "stopped".to_owned(),
-        (true, 0) => format!("stopping: the fences of {} are not confirmed", missing.join(", ")),
-        (true, n) => format!("stopping: waiting for {n} action{} in flight", if n == 1 { "" } else { "s" }),
+        (true, 0) => format!(
+            "stopping: the fences of {} are not confirmed",
+            missing.join(", ")
+        ),
+        (true, n) => format!(
+            "stopping: waiting for {n} action{} in flight",
+            if n == 1 { "" } else { "s" }
+        ),
     }
 }
 
@@ -209,9 +288,29 @@ mod tests {
 
     #[test]
     fn reports_stop_progress() {
-        let missing = StopView { set: true, stopping: true, fences_missing: vec!["east".into()], ..StopView::default() };
-        assert_eq!(describe_stop(&StopView { open_claims: 2, ..missing.clone() }), "stopping: waiting for 2 actions in flight");
-        assert_eq!(describe_stop(&missing), "stopping: the fences of east are not confirmed");
-        assert_eq!(describe_stop(&StopView { set: true, ..StopView::default() }), "stopped");
+        let missing = StopView {
+            set: true,
+            stopping: true,
+            fences_missing: vec!["east".into()],
+            ..StopView::default()
+        };
+        assert_eq!(
+            describe_stop(&StopView {
+                open_claims: 2,
+                ..missing.clone()
+            }),
+            "stopping: waiting for 2 actions in flight"
+        );
+        assert_eq!(
+            describe_stop(&missing),
+            "stopping: the fences of east are not confirmed"
+        );
+        assert_eq!(
+            describe_stop(&StopView {
+                set: true,
+                ..StopView::default()
+            }),
+            "stopped"
+        );
     }
 }

@@ -28,12 +28,19 @@ pub enum AuditCommand {
 
 fn files(wiring: &Wiring) -> anyhow::Result<Vec<PathBuf>> {
     let folder = wiring.data("audit")?;
-    let listing = std::fs::read_dir(&folder).with_context(|| format!("{}: cannot be read", folder.display()))?;
-    let mut files: Vec<_> =
-        listing.filter_map(Result::ok).map(|f| f.path()).filter(|p| p.extension().is_some_and(|e| e == "sqlite")).collect();
+    let listing = std::fs::read_dir(&folder)
+        .with_context(|| format!("{}: cannot be read", folder.display()))?;
+    let mut files: Vec<_> = listing
+        .filter_map(Result::ok)
+        .map(|f| f.path())
+        .filter(|p| p.extension().is_some_and(|e| e == "sqlite"))
+        .collect();
     files.sort();
     if files.is_empty() {
-        bail!("{}: no audit log yet; an actuator writes it before its first action", folder.display());
+        bail!(
+            "{}: no audit log yet; an actuator writes it before its first action",
+            folder.display()
+        );
     }
     Ok(files)
 }
@@ -48,11 +55,15 @@ pub async fn run(wiring: &Wiring, command: &AuditCommand) -> anyhow::Result<()> 
         let log = SqliteAuditLog::open(&file).await?;
         match command {
             AuditCommand::Verify { json } => {
-                let (records, head) = log.verify().await.with_context(|| file.display().to_string())?;
+                let (records, head) = log
+                    .verify()
+                    .await
+                    .with_context(|| file.display().to_string())?;
                 if !json {
                     println!("{}: {records} records, head {head}", file.display());
                 }
-                verified.push(serde_json::json!({ "file": file, "records": records, "head": head }));
+                verified
+                    .push(serde_json::json!({ "file": file, "records": records, "head": head }));
             }
             AuditCommand::Export { .. } => export(&log).await?,
         }
@@ -67,7 +78,9 @@ async fn export(log: &SqliteAuditLog) -> anyhow::Result<()> {
     let mut next = 1;
     loop {
         let records = log.read(next, PAGE).await?;
-        let Some(last) = records.last() else { return Ok(()) };
+        let Some(last) = records.last() else {
+            return Ok(());
+        };
         next = last.seq + 1;
         for record in &records {
             println!("{}", serde_json::to_string(record)?);

@@ -31,16 +31,36 @@ pub struct BackupOptions {
 /// written.
 pub async fn back_up(wiring: &Wiring, options: &BackupOptions) -> anyhow::Result<()> {
     let bytes = user_client(wiring)?.backup().await?;
-    let head = Backup::from_bytes(&options.file, &bytes).context("the coordinator sent an invalid backup, which was not saved")?.head;
+    let head = Backup::from_bytes(&options.file, &bytes)
+        .context("the coordinator sent an invalid backup, which was not saved")?
+        .head;
     backup::save(&options.file, &bytes)?;
     // This must come last, because actuators delete the journal records that a backup covers.
-    super::submit(wiring, Command::BackupTaken { revision: head.revision })
-        .await
-        .with_context(|| format!("{} was saved, but the coordinator has not recorded it: take another backup", options.file.display()))?;
+    super::submit(
+        wiring,
+        Command::BackupTaken {
+            revision: head.revision,
+        },
+    )
+    .await
+    .with_context(|| {
+        format!(
+            "{} was saved, but the coordinator has not recorded it: take another backup",
+            options.file.display()
+        )
+    })?;
     if options.json {
-        return super::print_json(&serde_json::json!({ "file": options.file, "bytes": bytes.len(), "head": head }));
+        return super::print_json(
+            &serde_json::json!({ "file": options.file, "bytes": bytes.len(), "head": head }),
+        );
     }
-    println!("{}: everything up to revision {}, {} bytes, cluster {}", options.file.display(), head.revision, bytes.len(), head.cluster_id);
+    println!(
+        "{}: everything up to revision {}, {} bytes, cluster {}",
+        options.file.display(),
+        head.revision,
+        bytes.len(),
+        head.cluster_id
+    );
     Ok(())
 }
 
@@ -50,19 +70,24 @@ pub async fn back_up(wiring: &Wiring, options: &BackupOptions) -> anyhow::Result
 pub struct RestoreOptions {
     #[command(subcommand)]
     command: Option<RestoreCommand>,
-    /// Backup file to restore. The new group starts with one node; add more with `picket member add`.
+    /// Backup file to restore. The new group starts with one node; add more with
+    /// `picket member add`.
     #[arg(required = true)]
     file: Option<PathBuf>,
-    /// Id of the new group's first node in mesh.coordinators. Use an id that the old group never used, unless the CA is also new.
+    /// Id of the new group's first node in mesh.coordinators. Use an id that the old group never
+    /// used, unless the CA is also new.
     #[arg(long, required = true)]
     id: Option<u64>,
-    /// Data directory of the node, which must be empty or new. Defaults to coordinator-ID in mesh.data_dir.
+    /// Data directory of the node, which must be empty or new. Defaults to coordinator-ID in
+    /// mesh.data_dir.
     #[arg(long)]
     data_dir: Option<PathBuf>,
-    /// Restore epoch of the new group. Must be higher than all earlier epochs, including those of other restores. Defaults to the backup's epoch plus one.
+    /// Restore epoch of the new group. Must be higher than all earlier epochs, including those of
+    /// other restores. Defaults to the backup's epoch plus one.
     #[arg(long)]
     restore_epoch: Option<u64>,
-    /// Id of the coordinator cluster that made the backup. Required if that cluster used a different CA.
+    /// Id of the coordinator cluster that made the backup. Required if that cluster used a
+    /// different CA.
     #[arg(long, value_name = "CLUSTER_ID")]
     from_cluster: Option<String>,
     /// Print JSON.
@@ -91,9 +116,18 @@ enum RestoreCommand {
 /// contradict it, or if the coordinator does not answer or refuses.
 pub async fn restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()> {
     match &options.command {
-        Some(RestoreCommand::Status) => print_status(&user_client(wiring)?.status().await?, options.json),
+        Some(RestoreCommand::Status) => {
+            print_status(&user_client(wiring)?.status().await?, options.json)
+        }
         Some(RestoreCommand::Waive { cluster, why }) => {
-            super::submit(wiring, Command::WaiveJournal { cluster: cluster.as_str().into(), why: why.clone() }).await?;
+            super::submit(
+                wiring,
+                Command::WaiveJournal {
+                    cluster: cluster.as_str().into(),
+                    why: why.clone(),
+                },
+            )
+            .await?;
             print_status(&user_client(wiring)?.status().await?, options.json)
         }
         None => begin(wiring, options),
@@ -101,14 +135,24 @@ pub async fn restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Resul
 }
 
 fn begin(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()> {
-    let (Some(file), Some(id)) = (&options.file, options.id) else { bail!("a backup file and --id are required") };
+    let (Some(file), Some(id)) = (&options.file, options.id) else {
+        bail!("a backup file and --id are required")
+    };
     let by = person();
     // The command runs on the coordinator's own machine, so nothing enforces this. The person who
     // is recorded as responsible must still belong to this mesh.
-    Identity::read(wiring.pki(), &by).with_context(|| format!("{by} needs a certificate to restore a backup"))?;
-    let address = wiring.config.mesh.coordinators.get(&id).with_context(|| format!("mesh.coordinators has no node {id}"))?;
-    let ca = picket_files::read_text(wiring.pki().join("ca.pem")).with_context(|| format!("{}: no ca.pem", wiring.pki().display()))?;
-    let default_dir = || PathBuf::from(&wiring.config.mesh.data_dir).join(format!("coordinator-{id}"));
+    Identity::read(wiring.pki(), &by)
+        .with_context(|| format!("{by} needs a certificate to restore a backup"))?;
+    let address = wiring
+        .config
+        .mesh
+        .coordinators
+        .get(&id)
+        .with_context(|| format!("mesh.coordinators has no node {id}"))?;
+    let ca = picket_files::read_text(wiring.pki().join("ca.pem"))
+        .with_context(|| format!("{}: no ca.pem", wiring.pki().display()))?;
+    let default_dir =
+        || PathBuf::from(&wiring.config.mesh.data_dir).join(format!("coordinator-{id}"));
     let group = NewGroup {
         id,
         address: address.clone(),
@@ -120,20 +164,26 @@ fn begin(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()> {
         from_cluster: options.from_cluster.clone(),
         at: wiring.now()(),
     };
-    let founded = backup::restore(backup::read(file)?, &group).with_context(|| format!("nothing was restored from {}", file.display()))?;
+    let founded = backup::restore(backup::read(file)?, &group)
+        .with_context(|| format!("nothing was restored from {}", file.display()))?;
     if options.json {
         return super::print_json(&founded);
     }
     println!(
-        "node {id} starts restore epoch {} from revision {}. STOP is set, and all agents are in Observe.",
+        "node {id} starts restore epoch {} from revision {}. STOP is set, and all agents are in \
+         Observe.",
         founded.restore_epoch, founded.backup_revision
     );
     if founded.is_permit_key_new {
         println!(
-            "The permit-signing key is new: copy permit-signing.key to every coordinator and permit-verify.pub to every actuator, then restart them."
+            "The permit-signing key is new: copy permit-signing.key to every coordinator and \
+             permit-verify.pub to every actuator, then restart them."
         );
     }
-    println!("Next: start `picket coordinator --id {id}`, add other nodes (`picket member add`), then follow `picket restore status`.");
+    println!(
+        "Next: start `picket coordinator --id {id}`, add other nodes (`picket member add`), then \
+         follow `picket restore status`."
+    );
     Ok(())
 }
 
@@ -143,22 +193,45 @@ fn print_status(status: &CoordinatorStatus, json: bool) -> anyhow::Result<()> {
             &serde_json::json!({ "restore_epoch": status.restore_epoch, "now": status.now, "restore": status.restore }),
         );
     }
-    let Some(RestoreView { by, since, ready_at, fences_missing, journals_missing, unknown_acts, unknown_acts_total }) = &status.restore
+    let Some(RestoreView {
+        by,
+        since,
+        ready_at,
+        fences_missing,
+        journals_missing,
+        unknown_acts,
+        unknown_acts_total,
+    }) = &status.restore
     else {
-        println!("restore epoch {}: no restore in progress", status.restore_epoch);
+        println!(
+            "restore epoch {}: no restore in progress",
+            status.restore_epoch
+        );
         return Ok(());
     };
-    println!("restore epoch {}, restored by {by} at {since}", status.restore_epoch);
-    let names = |list: &[picket_core::ids::ClusterName]| list.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    println!(
+        "restore epoch {}, restored by {by} at {since}",
+        status.restore_epoch
+    );
+    let names = |list: &[picket_core::ids::ClusterName]| {
+        list.iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     let mut is_ready = true;
     if !fences_missing.is_empty() {
         is_ready = false;
-        println!("- fences are not raised in: {} (their actuators raise them at startup)", names(fences_missing));
+        println!(
+            "- fences are not raised in: {} (their actuators raise them at startup)",
+            names(fences_missing)
+        );
     }
     if !journals_missing.is_empty() {
         is_ready = false;
         println!(
-            "- journals are missing from: {} (their actuators send them; if one is lost, run `picket restore waive`)",
+            "- journals are missing from: {} (their actuators send them; if one is lost, run \
+             `picket restore waive`)",
             names(journals_missing)
         );
     }
@@ -170,8 +243,15 @@ fn print_status(status: &CoordinatorStatus, json: bool) -> anyhow::Result<()> {
         );
     }
     if *unknown_acts_total > 0 {
-        let listed = unknown_acts.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        println!("{unknown_acts_total} actions from before the restore are not in the backup; check their targets: {listed}");
+        let listed = unknown_acts
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", ");
+        println!(
+            "{unknown_acts_total} actions from before the restore are not in the backup; check \
+             their targets: {listed}"
+        );
     }
     if is_ready {
         println!("the restore is complete: run `picket resume` to release STOP");

@@ -47,11 +47,23 @@ pub async fn run(wiring: &Wiring, command: &ClusterCommand) -> anyhow::Result<()
     let (request, key, cluster, json, done) = match command {
         ClusterCommand::Ls { json } => return list(wiring, *json).await,
         ClusterCommand::Retire { cluster, why, json } => {
-            let request = Command::RetireCluster { cluster: cluster.as_str().into(), why: why.clone() };
-            (request, "retired", cluster, json, "is retired; stop its actuator and observer, or they will register it again")
+            let request = Command::RetireCluster {
+                cluster: cluster.as_str().into(),
+                why: why.clone(),
+            };
+            (
+                request,
+                "retired",
+                cluster,
+                json,
+                "is retired; stop its actuator and observer, or they will register it again",
+            )
         }
         ClusterCommand::Reset { cluster, why, json } => {
-            let request = Command::ResetBreaker { cluster: cluster.as_str().into(), why: why.clone() };
+            let request = Command::ResetBreaker {
+                cluster: cluster.as_str().into(),
+                why: why.clone(),
+            };
             (request, "reset", cluster, json, "accepts actions again")
         }
     };
@@ -66,13 +78,26 @@ pub async fn run(wiring: &Wiring, command: &ClusterCommand) -> anyhow::Result<()
 async fn list(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
     let status = super::user_client(wiring)?.status().await?;
     if json {
-        return super::print_json(&serde_json::json!({ "facts_age_ms": status.facts_age_ms, "breakers": status.breakers }));
+        return super::print_json(
+            &serde_json::json!({ "facts_age_ms": status.facts_age_ms, "breakers": status.breakers }),
+        );
     }
     let row = |(cluster, age_ms): (&ClusterName, &i64)| {
-        let breaker = status.breakers.get(cluster).map_or_else(|| "closed".to_owned(), |breaker| format!("open: {}", breaker.why));
-        [cluster.to_string(), format!("{:.1} s ago", *age_ms as f64 / 1000.0), breaker]
+        let breaker = status.breakers.get(cluster).map_or_else(
+            || "closed".to_owned(),
+            |breaker| format!("open: {}", breaker.why),
+        );
+        [
+            cluster.to_string(),
+            format!("{:.1} s ago", *age_ms as f64 / 1000.0),
+            breaker,
+        ]
     };
     let rows: Vec<_> = status.facts_age_ms.iter().map(row).collect();
-    table::print(["CLUSTER", "WATCHED", "BREAKER"], &rows, "no observer has reported yet");
+    table::print(
+        ["CLUSTER", "WATCHED", "BREAKER"],
+        &rows,
+        "no observer has reported yet",
+    );
     Ok(())
 }

@@ -44,12 +44,20 @@ fn validate(file: &PathBuf, json: bool) -> anyhow::Result<ExitCode> {
     let config = config_file::parse(file)?;
     let text = picket_files::read_text(file)?;
     let problems = config.problems();
-    let rows: Vec<_> = problems.iter().map(|p| (config_file::line_of(&text, &p.key), p)).collect();
+    let rows: Vec<_> = problems
+        .iter()
+        .map(|p| (config_file::line_of(&text, &p.key), p))
+        .collect();
     let beside = side_files::problems(&config);
     let valid = rows.is_empty() && beside.is_empty();
     if json {
-        let rows: Vec<_> = rows.iter().map(|(line, p)| serde_json::json!({ "line": line, "key": p.key, "why": p.why })).collect();
-        super::print_json(&serde_json::json!({ "valid": valid, "problems": rows, "side_files": beside }))?;
+        let rows: Vec<_> = rows
+            .iter()
+            .map(|(line, p)| serde_json::json!({ "line": line, "key": p.key, "why": p.why }))
+            .collect();
+        super::print_json(
+            &serde_json::json!({ "valid": valid, "problems": rows, "side_files": beside }),
+        )?;
     } else {
         for (line, problem) in &rows {
             let line = line.map(|n| format!("{n}:")).unwrap_or_default();
@@ -62,5 +70,9 @@ fn validate(file: &PathBuf, json: bool) -> anyhow::Result<ExitCode> {
             println!("{}: valid", file.display());
         }
     }
-    Ok(if valid { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if valid {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
 }

@@ -7,8 +7,8 @@ use anyhow::{Context as _, bail};
 use picket_core::config::Span;
 use picket_core::ports::PortError;
 use picket_store::{
-    Answer, AnyStore, CopiedTable, NEWEST, OwnerStatus, PostgresStore, Question, SUBJECT, SqliteStore, Store as _, StoreLocation,
-    TableStatus, utc,
+    Answer, AnyStore, CopiedTable, NEWEST, OwnerStatus, PostgresStore, Question, SUBJECT,
+    SqliteStore, Store as _, StoreLocation, TableStatus, utc,
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -22,9 +22,11 @@ pub enum DbCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Migrate the schema of the configured database. The dashboard does this automatically at startup.
+    /// Migrate the schema of the configured database. The dashboard does this automatically at
+    /// startup.
     Migrate {
-        /// Target schema version. Defaults to the newest. A downgrade deletes data that the older schema cannot hold.
+        /// Target schema version. Defaults to the newest. A downgrade deletes data that the older
+        /// schema cannot hold.
         #[arg(long, value_name = "VERSION")]
         to: Option<i64>,
         /// Print JSON.
@@ -40,7 +42,8 @@ pub enum DbCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Delete records older than store.keep_decisions and store.keep_incidents. The dashboard does this every hour.
+    /// Delete records older than store.keep_decisions and store.keep_incidents. The dashboard does
+    /// this every hour.
     Prune {
         /// Print JSON.
         #[arg(long)]
@@ -50,10 +53,17 @@ pub enum DbCommand {
 
 /// Sends a question to the process that owns the store and returns its answer.
 pub async fn ask(wiring: &Wiring, question: &Question) -> anyhow::Result<Answer> {
-    let asked = wiring.bus().await?.ask(SUBJECT, serde_json::to_vec(question)?).await;
+    let asked = wiring
+        .bus()
+        .await?
+        .ask(SUBJECT, serde_json::to_vec(question)?)
+        .await;
     let text = match asked {
         Err(PortError::NotFound { .. }) => {
-            bail!("the dashboard, which serves the store, is not running: start `picket dashboard` or `picket up`")
+            bail!(
+                "the dashboard, which serves the store, is not running: start `picket dashboard` \
+                 or `picket up`"
+            )
         }
         asked => asked?,
     };
@@ -75,17 +85,28 @@ pub fn unexpected<T>() -> anyhow::Result<T> {
 pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
     match command {
         DbCommand::Status { json } => {
-            let Answer::Status { status } = ask(wiring, &Question::Status).await? else { return unexpected() };
-            if *json { super::print_json(&status) } else { show(&status) }
+            let Answer::Status { status } = ask(wiring, &Question::Status).await? else {
+                return unexpected();
+            };
+            if *json {
+                super::print_json(&status)
+            } else {
+                show(&status)
+            }
         }
         DbCommand::Migrate { to, json } => migrate(wiring, to.unwrap_or(NEWEST), *json).await,
         DbCommand::Copy { from, json } => copy(wiring, from.as_deref(), *json).await,
         DbCommand::Prune { json } => {
-            let Answer::Pruned { pruned } = ask(wiring, &Question::Prune).await? else { return unexpected() };
+            let Answer::Pruned { pruned } = ask(wiring, &Question::Prune).await? else {
+                return unexpected();
+            };
             if *json {
                 return super::print_json(&pruned);
             }
-            println!("removed {} decisions and {} incidents", pruned.decisions, pruned.incidents);
+            println!(
+                "removed {} decisions and {} incidents",
+                pruned.decisions, pruned.incidents
+            );
             Ok(())
         }
     }
@@ -96,34 +117,65 @@ async fn migrate(wiring: &Wiring, to: i64, json: bool) -> anyhow::Result<()> {
     if let StoreLocation::File(path) = &place
         && !path.exists()
     {
-        bail!("{}: there is no store yet; the dashboard creates it", path.display());
+        bail!(
+            "{}: there is no store yet; the dashboard creates it",
+            path.display()
+        );
     }
     // A running dashboard would migrate the schema to its own version again.
     if to < NEWEST && ask(wiring, &Question::Status).await.is_ok() {
-        bail!("the dashboard uses the store: stop it first, and start the older release afterwards");
+        bail!(
+            "the dashboard uses the store: stop it first, and start the older release afterwards"
+        );
     }
     let from = AnyStore::at(place, wiring.now()).migrate(to).await?;
     if json {
         return super::print_json(&json!({ "from": from, "to": to }));
     }
-    println!("{}", if from == to { format!("the schema has version {to} already") } else { format!("schema: version {from} -> {to}") });
+    println!(
+        "{}",
+        if from == to {
+            format!("the schema has version {to} already")
+        } else {
+            format!("schema: version {from} -> {to}")
+        }
+    );
     Ok(())
 }
 
 async fn copy(wiring: &Wiring, from: Option<&Path>, json: bool) -> anyhow::Result<()> {
-    let StoreLocation::Server(settings) = store::place(wiring)? else { bail!("store.url names no PostgreSQL database to copy to") };
+    let StoreLocation::Server(settings) = store::place(wiring)? else {
+        bail!("store.url names no PostgreSQL database to copy to")
+    };
     let from = from.map_or_else(|| store::file(wiring), Path::to_path_buf);
     if !from.exists() {
         bail!("{}: there is no store", from.display());
     }
-    let tables = picket_store::copy(&SqliteStore::new(from, wiring.now()), &PostgresStore::new(*settings, wiring.now())).await?;
+    let tables = picket_store::copy(
+        &SqliteStore::new(from, wiring.now()),
+        &PostgresStore::new(*settings, wiring.now()),
+    )
+    .await?;
     if json {
         return super::print_json(&tables);
     }
-    let row = |table: &CopiedTable| [table.name.clone(), table.copied.to_string(), table.same.to_string(), table.different.to_string()];
-    table::print(["TABLE", "COPIED", "ALREADY THERE", "DIFFERENT"], &tables.iter().map(row).collect::<Vec<_>>(), "");
+    let row = |table: &CopiedTable| {
+        [
+            table.name.clone(),
+            table.copied.to_string(),
+            table.same.to_string(),
+            table.different.to_string(),
+        ]
+    };
+    table::print(
+        ["TABLE", "COPIED", "ALREADY THERE", "DIFFERENT"],
+        &tables.iter().map(row).collect::<Vec<_>>(),
+        "",
+    );
     if tables.iter().any(|table| table.different > 0) {
-        println!("rows under DIFFERENT were already there with other contents, and were not changed");
+        println!(
+            "rows under DIFFERENT were already there with other contents, and were not changed"
+        );
     }
     Ok(())
 }
@@ -131,23 +183,50 @@ async fn copy(wiring: &Wiring, from: Option<&Path>, json: bool) -> anyhow::Resul
 fn show(status: &OwnerStatus) -> anyhow::Result<()> {
     println!("{}", status.place);
     if let Some(store) = &status.store {
-        println!("schema version {} of {}, {}", store.schema, status.schema_newest, size(store.size_bytes));
+        println!(
+            "schema version {} of {}, {}",
+            store.schema,
+            status.schema_newest,
+            size(store.size_bytes)
+        );
         let row = |name: &str, table: &TableStatus, kept_for: String| {
             let time = |at: Option<_>| at.map_or_else(|| "-".to_owned(), utc);
-            [name.to_owned(), table.records.to_string(), time(table.oldest), time(table.newest), kept_for]
+            [
+                name.to_owned(),
+                table.records.to_string(),
+                time(table.oldest),
+                time(table.newest),
+                kept_for,
+            ]
         };
         let rows = [
-            row("decisions", &store.decisions, Span::from_ms(status.keep_decisions_ms).to_string()),
-            row("incidents", &store.incidents, Span::from_ms(status.keep_incidents_ms).to_string()),
+            row(
+                "decisions",
+                &store.decisions,
+                Span::from_ms(status.keep_decisions_ms).to_string(),
+            ),
+            row(
+                "incidents",
+                &store.incidents,
+                Span::from_ms(status.keep_incidents_ms).to_string(),
+            ),
             row("runbooks", &store.documents, "until removed".to_owned()),
         ];
-        table::print(["RECORDS", "COUNT", "OLDEST", "NEWEST", "KEPT FOR"], &rows, "");
+        table::print(
+            ["RECORDS", "COUNT", "OLDEST", "NEWEST", "KEPT FOR"],
+            &rows,
+            "",
+        );
     }
     if status.store.as_ref().is_some_and(|store| store.pgvector) {
         println!("runbooks are searched with pgvector");
     }
     if status.waiting_bytes > 0 {
-        println!("{} of {} wait in the journal for the database", size(status.waiting_bytes), size(status.waiting_bytes_max));
+        println!(
+            "{} of {} wait in the journal for the database",
+            size(status.waiting_bytes),
+            size(status.waiting_bytes_max)
+        );
     }
     match &status.trouble {
         Some(trouble) => bail!("the store does not work: {trouble}"),

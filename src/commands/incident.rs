@@ -21,7 +21,8 @@ use picket_store::{Answer, Question};
 pub enum IncidentCommand {
     /// List incidents, newest first.
     Ls {
-        /// List stored incidents from this period, such as `30d`. By default, lists those on the bus, which keeps them for a week.
+        /// List stored incidents from this period, such as `30d`. By default, lists those on the
+        /// bus, which keeps them for a week.
         #[arg(long, value_name = "TIME")]
         since: Option<Span>,
         /// Print JSON.
@@ -49,7 +50,11 @@ pub enum IncidentCommand {
         /// Id of the incident.
         id: String,
         /// Mark the diagnosis as correct.
-        #[arg(long, conflicts_with = "incorrect", required_unless_present = "incorrect")]
+        #[arg(
+            long,
+            conflicts_with = "incorrect",
+            required_unless_present = "incorrect"
+        )]
         correct: bool,
         /// Mark the diagnosis as incorrect.
         #[arg(long)]
@@ -65,21 +70,45 @@ pub enum IncidentCommand {
 
 fn parse_cause(text: &str) -> Result<Cause, String> {
     let known = || Cause::ALL.map(Cause::as_str).join(", ");
-    Cause::ALL.into_iter().find(|c| c.as_str() == text).ok_or_else(|| format!("`{text}` is not in the catalogue; there are: {}", known()))
+    Cause::ALL
+        .into_iter()
+        .find(|c| c.as_str() == text)
+        .ok_or_else(|| format!("`{text}` is not in the catalogue; there are: {}", known()))
 }
 
 async fn records(wiring: &Wiring) -> anyhow::Result<Vec<IncidentRecord>> {
-    let values = wiring.bus().await?.latest(IncidentRecord::TOPIC_PREFIX, 0).await?;
-    let mut records: Vec<IncidentRecord> = values.iter().filter_map(|v| serde_json::from_slice(&v.value).ok()).collect();
+    let values = wiring
+        .bus()
+        .await?
+        .latest(IncidentRecord::TOPIC_PREFIX, 0)
+        .await?;
+    let mut records: Vec<IncidentRecord> = values
+        .iter()
+        .filter_map(|v| serde_json::from_slice(&v.value).ok())
+        .collect();
     records.sort_by_key(|r| std::cmp::Reverse(r.incident.opened_at));
     Ok(records)
 }
 
-/// Returns the incidents that changed in the last `since_ms` milliseconds, or only the one with the given id.
-async fn stored(wiring: &Wiring, since_ms: i64, id: Option<IncidentId>) -> anyhow::Result<Vec<IncidentRecord>> {
+/// Returns the incidents that changed in the last `since_ms` milliseconds, or only the one with the
+/// given id.
+async fn stored(
+    wiring: &Wiring,
+    since_ms: i64,
+    id: Option<IncidentId>,
+) -> anyhow::Result<Vec<IncidentRecord>> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let Answer::Incidents { records, next } = ask(wiring, &Question::Incidents { since_ms, id: id.clone(), after }).await? else {
+        let Answer::Incidents { records, next } = ask(
+            wiring,
+            &Question::Incidents {
+                since_ms,
+                id: id.clone(),
+                after,
+            },
+        )
+        .await?
+        else {
             return unexpected();
         };
         all.extend(records);
@@ -90,14 +119,23 @@ async fn stored(wiring: &Wiring, since_ms: i64, id: Option<IncidentId>) -> anyho
     }
 }
 
-/// Returns an incident. Reads the bus first, which keeps the newest state for a week, and then the store, which keeps it longer.
+/// Returns an incident. Reads the bus first, which keeps the newest state for a week, and then the
+/// store, which keeps it longer.
 async fn record(wiring: &Wiring, id: &str) -> anyhow::Result<IncidentRecord> {
-    if let Some(found) = records(wiring).await?.into_iter().find(|r| r.incident.id.as_str() == id) {
+    if let Some(found) = records(wiring)
+        .await?
+        .into_iter()
+        .find(|r| r.incident.id.as_str() == id)
+    {
         return Ok(found);
     }
     // Without a store, only incidents on the bus are found.
-    let stored = stored(wiring, i64::MAX, Some(id.into())).await.unwrap_or_default();
-    stored.into_iter().next().with_context(|| format!("no incident `{id}` (`picket incident ls --since 30d` lists them)"))
+    let stored = stored(wiring, i64::MAX, Some(id.into()))
+        .await
+        .unwrap_or_default();
+    stored.into_iter().next().with_context(|| {
+        format!("no incident `{id}` (`picket incident ls --since 30d` lists them)")
+    })
 }
 
 fn finding(record: &IncidentRecord) -> String {
@@ -142,7 +180,13 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
                 ]
             };
             let rows: Vec<_> = records.iter().map(row).collect();
-            table::print(["INCIDENT", "SEVERITY", "STATE", "SERVICE", "CAUSE", "DECISION"], &rows, "no incident so far");
+            table::print(
+                [
+                    "INCIDENT", "SEVERITY", "STATE", "SERVICE", "CAUSE", "DECISION",
+                ],
+                &rows,
+                "no incident so far",
+            );
             Ok(())
         }
         IncidentCommand::Show { id, json: true } => super::print_json(&record(wiring, id).await?),
@@ -151,7 +195,13 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             Ok(())
         }
         IncidentCommand::Silence { id, json } => super::silence::run(wiring, id, *json).await,
-        IncidentCommand::Adjudicate { id, correct, cause, json, .. } => {
+        IncidentCommand::Adjudicate {
+            id,
+            correct,
+            cause,
+            json,
+            ..
+        } => {
             let record = record(wiring, id).await?;
             let cause = cause.map_or_else(|| finding(&record), |cause| cause.to_string());
             let adjudication = Adjudication {
@@ -160,7 +210,10 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
                 episode: format!("{}|{}", record.incident.service, cause),
                 correct: *correct,
                 stated: record.diagnosis.as_ref().and_then(Diagnosis::stated),
-                diagnosed: matches!(record.diagnosis.as_ref().map(|d| &d.verdict), Some(Verdict::Cause { .. })),
+                diagnosed: matches!(
+                    record.diagnosis.as_ref().map(|d| &d.verdict),
+                    Some(Verdict::Cause { .. })
+                ),
                 by: String::new(),
                 at: Timestamp::default(),
             };
@@ -168,7 +221,10 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             if *json {
                 return super::print_json(&answer);
             }
-            println!("{id} recorded as {}", if *correct { "correct" } else { "incorrect" });
+            println!(
+                "{id} recorded as {}",
+                if *correct { "correct" } else { "incorrect" }
+            );
             Ok(())
         }
     }
@@ -176,18 +232,40 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
 
 fn show(record: &IncidentRecord) {
     let incident = &record.incident;
-    println!("{} {} {}: {}", incident.id, incident.severity, incident.service, state(record));
+    println!(
+        "{} {} {}: {}",
+        incident.id,
+        incident.severity,
+        incident.service,
+        state(record)
+    );
     if let Some(diagnosis) = &record.diagnosis {
         println!("{}\n", diagnosis.sentence);
         let rows: Vec<_> = diagnosis
             .evidence
             .iter()
-            .map(|e| [e.id.clone(), format!("{:+.2}", e.weight), format!("{:?}", e.source).to_lowercase(), e.text.clone()])
+            .map(|e| {
+                [
+                    e.id.clone(),
+                    format!("{:+.2}", e.weight),
+                    format!("{:?}", e.source).to_lowercase(),
+                    e.text.clone(),
+                ]
+            })
             .collect();
         table::print(["ID", "WEIGHT", "SOURCE", "EVIDENCE"], &rows, "no evidence");
         println!();
-        let rows: Vec<_> =
-            diagnosis.ranking.iter().map(|c| [format!("{:.3}", c.probability), c.cause.to_string(), c.service.to_string()]).collect();
+        let rows: Vec<_> = diagnosis
+            .ranking
+            .iter()
+            .map(|c| {
+                [
+                    format!("{:.3}", c.probability),
+                    c.cause.to_string(),
+                    c.service.to_string(),
+                ]
+            })
+            .collect();
         table::print(["PROBABILITY", "CAUSE", "SERVICE"], &rows, "no candidate");
     }
     if let Some(decision) = &record.decision {

@@ -54,7 +54,8 @@ pub enum KbCommand {
         #[arg(required = true, value_name = "PATH")]
         paths: Vec<PathBuf>,
     },
-    /// Confirm the causes and actions that documents of your team support. Unconfirmed documents are only cited.
+    /// Confirm the causes and actions that documents of your team support. Unconfirmed documents
+    /// are only cited.
     Confirm {
         /// Document ids, as listed by `picket kb ls`.
         #[arg(required = true, value_name = "DOCUMENT")]
@@ -62,7 +63,8 @@ pub enum KbCommand {
     },
     /// Remove your team's documents.
     Rm {
-        /// Document ids, as listed by `picket kb ls`. An id that ends in `/` matches all ids with that prefix.
+        /// Document ids, as listed by `picket kb ls`. An id that ends in `/` matches all ids with
+        /// that prefix.
         #[arg(required = true, value_name = "DOCUMENT")]
         ids: Vec<String>,
     },
@@ -77,9 +79,14 @@ pub enum KbCommand {
 ///
 /// # Errors
 /// Returns an error if the store does not answer, or if a document cannot be read.
-pub async fn run(wiring: impl Fn() -> anyhow::Result<Wiring>, command: &KbCommand) -> anyhow::Result<()> {
+pub async fn run(
+    wiring: impl Fn() -> anyhow::Result<Wiring>,
+    command: &KbCommand,
+) -> anyhow::Result<()> {
     match command {
-        KbCommand::Search { text, top, json } => search(wiring().ok(), &text.join(" "), *top, *json).await,
+        KbCommand::Search { text, top, json } => {
+            search(wiring().ok(), &text.join(" "), *top, *json).await
+        }
         KbCommand::Ls { json } => list(wiring().ok(), *json).await,
         KbCommand::Add { paths } => {
             let mut found = Vec::new();
@@ -98,7 +105,9 @@ async fn search(wiring: Option<Wiring>, text: &str, top: usize, json: bool) -> a
     let mut retriever = tokio::task::block_in_place(load_retriever)?;
     if let Some(wiring) = wiring {
         match wiring.bus().await {
-            Ok(bus) => retriever = retriever.with_team(Arc::new(StoredLibrary::new(bus, SEARCH_TIMEOUT))),
+            Ok(bus) => {
+                retriever = retriever.with_team(Arc::new(StoredLibrary::new(bus, SEARCH_TIMEOUT)))
+            }
             Err(error) => eprintln!("only the built-in runbooks are searched: {error:#}"),
         }
     }
@@ -106,9 +115,22 @@ async fn search(wiring: Option<Wiring>, text: &str, top: usize, json: bool) -> a
     if json {
         return super::print_json(&passages);
     }
-    let rows: Vec<_> =
-        passages.iter().map(|p| [format!("{:.2}", p.score), p.document.to_string(), p.heading.clone(), p.title.clone()]).collect();
-    table::print(["SCORE", "DOCUMENT", "HEADING", "TITLE"], &rows, "nothing found");
+    let rows: Vec<_> = passages
+        .iter()
+        .map(|p| {
+            [
+                format!("{:.2}", p.score),
+                p.document.to_string(),
+                p.heading.clone(),
+                p.title.clone(),
+            ]
+        })
+        .collect();
+    table::print(
+        ["SCORE", "DOCUMENT", "HEADING", "TITLE"],
+        &rows,
+        "nothing found",
+    );
     Ok(())
 }
 
@@ -123,15 +145,37 @@ async fn list(wiring: Option<Wiring>, json: bool) -> anyhow::Result<()> {
     };
     if json {
         let shipped = shipped.iter().map(serde_json::to_value);
-        let all: Result<Vec<_>, _> = shipped.chain(team.iter().map(serde_json::to_value)).collect();
+        let all: Result<Vec<_>, _> = shipped
+            .chain(team.iter().map(serde_json::to_value))
+            .collect();
         return super::print_json(&all?);
     }
     let built_in = shipped.iter().map(|d| {
-        let supports: Vec<_> = d.cause.map(|cause| (cause, d.remedies.clone())).into_iter().collect();
-        [d.id.to_string(), supported(&supports), "built in".to_owned(), d.title.clone()]
+        let supports: Vec<_> = d
+            .cause
+            .map(|cause| (cause, d.remedies.clone()))
+            .into_iter()
+            .collect();
+        [
+            d.id.to_string(),
+            supported(&supports),
+            "built in".to_owned(),
+            d.title.clone(),
+        ]
     });
-    let own = team.iter().map(|d| [d.id.to_string(), supported(&d.supports), state(d), d.title.clone()]);
-    table::print(["DOCUMENT", "SUPPORTS", "STATE", "TITLE"], &built_in.chain(own).collect::<Vec<_>>(), "no documents");
+    let own = team.iter().map(|d| {
+        [
+            d.id.to_string(),
+            supported(&d.supports),
+            state(d),
+            d.title.clone(),
+        ]
+    });
+    table::print(
+        ["DOCUMENT", "SUPPORTS", "STATE", "TITLE"],
+        &built_in.chain(own).collect::<Vec<_>>(),
+        "no documents",
+    );
     Ok(())
 }
 
@@ -147,16 +191,28 @@ fn state(document: &TeamDocument) -> String {
 fn supported(supports: &[(Cause, Vec<RemediationKind>)]) -> String {
     let one = |(cause, remedies): &(Cause, Vec<RemediationKind>)| {
         let remedies: Vec<_> = remedies.iter().map(|kind| kind.as_str()).collect();
-        if remedies.is_empty() { cause.to_string() } else { format!("{cause} ({})", remedies.join(", ")) }
+        if remedies.is_empty() {
+            cause.to_string()
+        } else {
+            format!("{cause} ({})", remedies.join(", "))
+        }
     };
-    if supports.is_empty() { "-".to_owned() } else { supports.iter().map(one).collect::<Vec<_>>().join(", ") }
+    if supports.is_empty() {
+        "-".to_owned()
+    } else {
+        supports.iter().map(one).collect::<Vec<_>>().join(", ")
+    }
 }
 
 /// Returns all documents of the team.
 async fn documents(wiring: &Wiring) -> anyhow::Result<Vec<TeamDocument>> {
     let (mut all, mut after) = (Vec::new(), DocumentId::default());
     loop {
-        let Answer::Documents { documents, next } = ask(wiring, &Question::Documents { after }).await? else { return unexpected() };
+        let Answer::Documents { documents, next } =
+            ask(wiring, &Question::Documents { after }).await?
+        else {
+            return unexpected();
+        };
         all.extend(documents);
         match next {
             Some(next) => after = next,
@@ -167,7 +223,8 @@ async fn documents(wiring: &Wiring) -> anyhow::Result<Vec<TeamDocument>> {
 
 /// The result of adding files.
 struct AddSummary {
-    /// The documents that should be in the store now. Those whose new version cannot be read stay as they were.
+    /// The documents that should be in the store now. Those whose new version cannot be read stay
+    /// as they were.
     ids: Vec<DocumentId>,
     unreadable: usize,
 }
@@ -201,7 +258,10 @@ async fn add(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<AddSumm
     let bar = indicatif::ProgressBar::new(found.len() as u64);
     for RunbookFile { id, path, source } in found {
         bar.inc(1);
-        let text = match picket_files::read_text(&path).context("could not be read").and_then(|text| Ok(read(files::name(&path), &text)?)) {
+        let text = match picket_files::read_text(&path)
+            .context("could not be read")
+            .and_then(|text| Ok(read(files::name(&path), &text)?))
+        {
             Ok(text) => text,
             Err(error) => {
                 bar.suspend(|| eprintln!("{source}: {error:#}"));
@@ -232,37 +292,62 @@ async fn add(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<AddSumm
             unreadable += 1;
             continue;
         }
-        let Answer::Document { document } = ask(wiring, &question).await? else { return unexpected() };
+        let Answer::Document { document } = ask(wiring, &question).await? else {
+            return unexpected();
+        };
         to_confirm += usize::from(document.confirmed_by.is_none() && !document.supports.is_empty());
         added += 1;
     }
     bar.finish_and_clear();
     println!("added {added} documents; agents search them from now on");
     if to_confirm > 0 {
-        println!("{to_confirm} of them can support actions after you confirm them: see `picket kb ls` and `picket kb confirm`");
+        println!(
+            "{to_confirm} of them can support actions after you confirm them: see `picket kb ls` \
+             and `picket kb confirm`"
+        );
     }
     Ok(AddSummary { ids, unreadable })
 }
 
 fn embed(embedder: &dyn Embedder, title: &str, passages: &mut [TeamPassage]) -> anyhow::Result<()> {
-    let texts: Vec<_> = passages.iter().map(|passage| passage.indexed(title)).collect();
+    let texts: Vec<_> = passages
+        .iter()
+        .map(|passage| passage.indexed(title))
+        .collect();
     let vectors = embedder.embed(&texts)?;
-    passages.iter_mut().zip(vectors).for_each(|(passage, vector)| passage.embedding = Some(ShortVector::of(&vector)));
+    passages
+        .iter_mut()
+        .zip(vectors)
+        .for_each(|(passage, vector)| passage.embedding = Some(ShortVector::of(&vector)));
     Ok(())
 }
 
 async fn confirm(wiring: &Wiring, ids: &[String]) -> anyhow::Result<()> {
-    // Every client of the bus can send requests to the store, so it accepts only confirmations that a person has signed.
+    // Every client of the bus can send requests to the store, so it accepts only confirmations that
+    // a person has signed.
     let identity = Identity::read(wiring.pki(), &super::person())?;
     let known = documents(wiring).await?;
     for id in ids {
         let document = known.iter().find(|document| document.id.as_str() == id);
-        let confirmation = Confirmation::of(document.with_context(|| format!("your team has no document {id}"))?);
+        let confirmation =
+            Confirmation::of(document.with_context(|| format!("your team has no document {id}"))?);
         let signature = identity.sign(&confirmation.statement())?;
-        let Answer::Document { document } = ask(wiring, &Question::ConfirmDocument { confirmation, signature }).await? else {
+        let Answer::Document { document } = ask(
+            wiring,
+            &Question::ConfirmDocument {
+                confirmation,
+                signature,
+            },
+        )
+        .await?
+        else {
             return unexpected();
         };
-        println!("{id} supports {}: {}", supported(&document.supports), state(&document));
+        println!(
+            "{id} supports {}: {}",
+            supported(&document.supports),
+            state(&document)
+        );
     }
     Ok(())
 }
@@ -270,8 +355,15 @@ async fn confirm(wiring: &Wiring, ids: &[String]) -> anyhow::Result<()> {
 async fn remove(wiring: &Wiring, ids: &[String]) -> anyhow::Result<()> {
     let known = documents(wiring).await?;
     for id in ids {
-        let is_meant = |document: &&TeamDocument| document.id.as_str() == id || (id.ends_with('/') && document.id.as_str().starts_with(id));
-        let meant: Vec<_> = known.iter().filter(is_meant).map(|document| document.id.clone()).collect();
+        let is_meant = |document: &&TeamDocument| {
+            document.id.as_str() == id
+                || (id.ends_with('/') && document.id.as_str().starts_with(id))
+        };
+        let meant: Vec<_> = known
+            .iter()
+            .filter(is_meant)
+            .map(|document| document.id.clone())
+            .collect();
         if meant.is_empty() {
             bail!("your team has no document {id}");
         }
@@ -288,7 +380,13 @@ async fn sync(wiring: &Wiring, repository: &str) -> anyhow::Result<()> {
     let added = add(wiring, clone.files()?).await?;
     for document in documents(wiring).await? {
         if document.source.starts_with(&clone.sources()) && !added.ids.contains(&document.id) {
-            ask(wiring, &Question::RemoveDocument { id: document.id.clone() }).await?;
+            ask(
+                wiring,
+                &Question::RemoveDocument {
+                    id: document.id.clone(),
+                },
+            )
+            .await?;
             println!("removed {}", document.id);
         }
     }

@@ -27,9 +27,11 @@ pub struct MemberOptions {
 enum MemberCommand {
     /// List nodes with their address, role and replication lag.
     Ls,
-    /// Add a non-voting node and wait until it has caught up. Start it first with `picket coordinator --id ID --join`.
+    /// Add a non-voting node and wait until it has caught up. Start it first with
+    /// `picket coordinator --id ID --join`.
     Add {
-        /// Id of the new node, as in its certificate (see `picket pki issue`). Ids cannot be reused.
+        /// Id of the new node, as in its certificate (see `picket pki issue`). Ids cannot be
+        /// reused.
         id: u64,
         /// Address at which other nodes reach the new node, as HOST:PORT.
         address: String,
@@ -39,12 +41,14 @@ enum MemberCommand {
         /// Id of the node to promote.
         id: u64,
     },
-    /// Remove a node permanently. If it is the leader, leadership is transferred first. Stop its process afterwards.
+    /// Remove a node permanently. If it is the leader, leadership is transferred first. Stop its
+    /// process afterwards.
     Remove {
         /// Id of the node to remove.
         id: u64,
     },
-    /// Replace a node. Adds NEW, waits until it has caught up, and moves OLD's vote to it in one change. Start NEW first; OLD may be down.
+    /// Replace a node. Adds NEW, waits until it has caught up, and moves OLD's vote to it in one
+    /// change. Start NEW first; OLD may be down.
     Replace {
         /// Id of the node to remove.
         old: u64,
@@ -53,7 +57,8 @@ enum MemberCommand {
         /// Address at which other nodes reach the new node, as HOST:PORT.
         address: String,
     },
-    /// Transfer leadership to another node. Requests are only delayed, because clients retry automatically.
+    /// Transfer leadership to another node. Requests are only delayed, because clients retry
+    /// automatically.
     Transfer {
         /// Id of the new leader. Defaults to the node with the least replication lag.
         to: Option<u64>,
@@ -74,35 +79,59 @@ impl Session<'_> {
     async fn client(&self) -> anyhow::Result<(CoordinatorClient, MembersView)> {
         let first = user_client(self.wiring)?;
         let view = first.members().await?;
-        let mut endpoints: Vec<String> = self.wiring.config.mesh.coordinators.values().cloned().collect();
+        let mut endpoints: Vec<String> = self
+            .wiring
+            .config
+            .mesh
+            .coordinators
+            .values()
+            .cloned()
+            .collect();
         endpoints.extend(view.members.iter().map(|m| m.address.clone()));
         endpoints.sort();
         endpoints.dedup();
-        Ok((CoordinatorClient::from_pki_dir(self.wiring.pki(), &person(), endpoints)?, view))
+        Ok((
+            CoordinatorClient::from_pki_dir(self.wiring.pki(), &person(), endpoints)?,
+            view,
+        ))
     }
 
     async fn change(&self, change: MemberChange) -> anyhow::Result<MembersView> {
         let (client, _) = self.client().await?;
         let what = change.to_string();
-        let done = tokio::time::timeout_at(self.deadline, client.change_members(request_id(), change)).await;
-        done.with_context(|| format!("{what}: timed out"))?.with_context(|| what)
+        let done =
+            tokio::time::timeout_at(self.deadline, client.change_members(request_id(), change))
+                .await;
+        done.with_context(|| format!("{what}: timed out"))?
+            .with_context(|| what)
     }
 
     async fn caught_up(&self, id: u64) -> anyhow::Result<MembersView> {
         let (client, _) = self.client().await?;
         loop {
             let view = client.members().await?;
-            let Some(member) = view.member(id) else { bail!("node {id} is no longer a member") };
-            if member.behind.is_some_and(|behind| behind <= BEHIND_MAX) && member.answered_ms_ago.is_some() {
+            let Some(member) = view.member(id) else {
+                bail!("node {id} is no longer a member")
+            };
+            if member.behind.is_some_and(|behind| behind <= BEHIND_MAX)
+                && member.answered_ms_ago.is_some()
+            {
                 return Ok(view);
             }
             if Instant::now() >= self.deadline {
                 let why = match (member.answered_ms_ago, member.behind) {
-                    (None, _) => format!("it never answered: check that it was started with --join and is reachable at {}", member.address),
+                    (None, _) => format!(
+                        "it never answered: check that it was started with --join and is \
+                         reachable at {}",
+                        member.address
+                    ),
                     (Some(_), Some(behind)) => format!("it is {behind} entries behind"),
                     (Some(_), None) => "its replication lag is unknown".to_owned(),
                 };
-                bail!("node {id} was added as a learner, but did not catch up before the timeout: {why}");
+                bail!(
+                    "node {id} was added as a learner, but did not catch up before the timeout: \
+                     {why}"
+                );
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -114,31 +143,62 @@ impl Session<'_> {
 /// # Errors
 /// Returns an error if the coordinator does not answer or refuses, or if the command times out.
 pub async fn run(wiring: &Wiring, options: &MemberOptions) -> anyhow::Result<()> {
-    let session = Session { wiring, deadline: Instant::now() + Duration::from_secs(options.timeout_s) };
+    let session = Session {
+        wiring,
+        deadline: Instant::now() + Duration::from_secs(options.timeout_s),
+    };
     let (view, message) = match &options.command {
         MemberCommand::Ls => (session.client().await?.1, None),
         MemberCommand::Add { id, address } => {
-            session.change(MemberChange::Add { id: *id, address: address.clone() }).await?;
+            session
+                .change(MemberChange::Add {
+                    id: *id,
+                    address: address.clone(),
+                })
+                .await?;
             (
                 session.caught_up(*id).await?,
-                Some(format!("node {id} added as a learner; run `picket member promote {id}` to make it a voter")),
+                Some(format!(
+                    "node {id} added as a learner; run `picket member promote {id}` to make it a \
+                     voter"
+                )),
             )
         }
-        MemberCommand::Promote { id } => {
-            (session.change(MemberChange::Promote { id: *id }).await?, Some(format!("node {id} is now a voter")))
-        }
-        MemberCommand::Remove { id } => {
-            (session.change(MemberChange::Remove { id: *id }).await?, Some(format!("node {id} removed permanently; stop its process")))
-        }
+        MemberCommand::Promote { id } => (
+            session.change(MemberChange::Promote { id: *id }).await?,
+            Some(format!("node {id} is now a voter")),
+        ),
+        MemberCommand::Remove { id } => (
+            session.change(MemberChange::Remove { id: *id }).await?,
+            Some(format!("node {id} removed permanently; stop its process")),
+        ),
         MemberCommand::Replace { old, new, address } => {
-            session.change(MemberChange::Add { id: *new, address: address.clone() }).await?;
+            session
+                .change(MemberChange::Add {
+                    id: *new,
+                    address: address.clone(),
+                })
+                .await?;
             session.caught_up(*new).await?;
-            let view = session.change(MemberChange::Replace { old: *old, new: *new }).await?;
-            (view, Some(format!("node {new} replaced node {old}, which is removed permanently; stop its process")))
+            let view = session
+                .change(MemberChange::Replace {
+                    old: *old,
+                    new: *new,
+                })
+                .await?;
+            (
+                view,
+                Some(format!(
+                    "node {new} replaced node {old}, which is removed permanently; stop its \
+                     process"
+                )),
+            )
         }
         MemberCommand::Transfer { to } => {
             let view = session.change(MemberChange::Transfer { to: *to }).await?;
-            let leader = view.leader.map_or("no node".to_owned(), |id| format!("node {id}"));
+            let leader = view
+                .leader
+                .map_or("no node".to_owned(), |id| format!("node {id}"));
             (view, Some(format!("{leader} is the leader")))
         }
     };
@@ -162,17 +222,41 @@ fn print(view: &MembersView) {
                 MemberRole::Voter => "voter",
                 MemberRole::Learner => "learner",
             };
-            let behind = m.behind.map_or("?".to_owned(), |entries| entries.to_string());
-            let answered = m.answered_ms_ago.map_or("never".to_owned(), |ms| format!("{:.1} s ago", ms as f64 / 1000.0));
-            [m.id.to_string(), m.address.clone(), role.to_owned(), behind, answered]
+            let behind = m
+                .behind
+                .map_or("?".to_owned(), |entries| entries.to_string());
+            let answered = m.answered_ms_ago.map_or("never".to_owned(), |ms| {
+                format!("{:.1} s ago", ms as f64 / 1000.0)
+            });
+            [
+                m.id.to_string(),
+                m.address.clone(),
+                role.to_owned(),
+                behind,
+                answered,
+            ]
         })
         .collect();
-    table::print(["NODE", "ADDRESS", "ROLE", "ENTRIES BEHIND", "ANSWERED"], &rows, "no node is known");
+    table::print(
+        ["NODE", "ADDRESS", "ROLE", "ENTRIES BEHIND", "ANSWERED"],
+        &rows,
+        "no node is known",
+    );
     if view.is_joint {
-        println!("a change of voters is not complete: both majorities are needed until the next change completes it");
+        println!(
+            "a change of voters is not complete: both majorities are needed until the next change \
+             completes it"
+        );
     }
     if !view.removed.is_empty() {
-        println!("removed, never to be used again: {}", view.removed.iter().map(u64::to_string).collect::<Vec<_>>().join(", "));
+        println!(
+            "removed, never to be used again: {}",
+            view.removed
+                .iter()
+                .map(u64::to_string)
+                .collect::<Vec<_>>()
+                .join(", ")
+        );
     }
     for record in &view.changes {
         println!("{}  {}  {}", record.at, record.by, record.change);

@@ -36,8 +36,8 @@ use picket_core::ports::Coordinator as _;
 /// Environment variable with the name of the person who runs the command.
 const PERSON_VARIABLE: &str = "PICKET_AS";
 
-/// Returns the person who runs the command: the value of `PICKET_AS`, or else the operator of a mesh on this
-/// machine.
+/// Returns the person who runs the command: the value of `PICKET_AS`, or else the operator of a
+/// mesh on this machine.
 #[must_use]
 pub fn person() -> Principal {
     Principal::Human(std::env::var(PERSON_VARIABLE).unwrap_or_else(|_| OPERATOR.to_owned()))

@@ -74,11 +74,17 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
                 .phases
                 .iter()
                 .map(|(agent, view)| {
-                    let accuracy = view
-                        .gate
-                        .accuracy
-                        .map_or("-".to_owned(), |a| format!("{a:.3} ({:.3}-{:.3})", view.gate.accuracy_low, view.gate.accuracy_high));
-                    let missing = if view.gate.missing.is_empty() { "nothing".to_owned() } else { view.gate.missing.join("; ") };
+                    let accuracy = view.gate.accuracy.map_or("-".to_owned(), |a| {
+                        format!(
+                            "{a:.3} ({:.3}-{:.3})",
+                            view.gate.accuracy_low, view.gate.accuracy_high
+                        )
+                    });
+                    let missing = if view.gate.missing.is_empty() {
+                        "nothing".to_owned()
+                    } else {
+                        view.gate.missing.join("; ")
+                    };
                     [
                         agent.to_string(),
                         view.state.phase.to_string(),
@@ -89,17 +95,36 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
                     ]
                 })
                 .collect();
-            table::print(["AGENT", "PHASE", "EPISODES", "ACCURACY (95 %)", "VIOLATIONS", "REQUIRED FOR PROMOTION"], &rows, "no agents");
-            for (agent, due) in status.phases.iter().filter_map(|(agent, view)| Some((agent, view.judgements_due.first()?))) {
+            table::print(
+                [
+                    "AGENT",
+                    "PHASE",
+                    "EPISODES",
+                    "ACCURACY (95 %)",
+                    "VIOLATIONS",
+                    "REQUIRED FOR PROMOTION",
+                ],
+                &rows,
+                "no agents",
+            );
+            for (agent, due) in status
+                .phases
+                .iter()
+                .filter_map(|(agent, view)| Some((agent, view.judgements_due.first()?)))
+            {
                 let left_h = due.by.since_ms(status.now) as f64 / 3_600_000.0;
                 let all = status.phases[agent].judgements_due.len();
                 println!(
-                    "{agent}: {all} diagnoses must be judged; {} counts as wrong in {left_h:.0} h: picket incident adjudicate {} --correct",
+                    "{agent}: {all} diagnoses must be judged; {} counts as wrong in {left_h:.0} \
+                     h: picket incident adjudicate {} --correct",
                     due.incident, due.incident
                 );
             }
             let policy = coordinator.policy().await?;
-            status.phases.iter().for_each(|(agent, view)| warn_of_cap(&policy, *agent, view.state.phase));
+            status
+                .phases
+                .iter()
+                .for_each(|(agent, view)| warn_of_cap(&policy, *agent, view.state.phase));
             Ok(())
         }
         PhaseCommand::Promote { agent, json } => {
@@ -107,7 +132,12 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
                 Some(Phase::Observe) | None => Phase::Assist,
                 Some(_) => Phase::Autonomous,
             };
-            let command = Command::SetPhase { agent: *agent, phase, stop_epoch, why: "promoted on the command line".into() };
+            let command = Command::SetPhase {
+                agent: *agent,
+                phase,
+                stop_epoch,
+                why: "promoted on the command line".into(),
+            };
             submit_and_print(wiring, command, format!("{agent} is in {phase}"), *json).await?;
             if !json {
                 warn_of_cap(&coordinator.policy().await?, *agent, phase);
@@ -115,7 +145,14 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
             Ok(())
         }
         PhaseCommand::Restart { agent, why, json } => {
-            super::submit(wiring, Command::RestartEvidence { agent: *agent, why: why.clone() }).await?;
+            super::submit(
+                wiring,
+                Command::RestartEvidence {
+                    agent: *agent,
+                    why: why.clone(),
+                },
+            )
+            .await?;
             if *json {
                 return super::print_json(&serde_json::json!({ "restarted": agent }));
             }
@@ -123,7 +160,12 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
             Ok(())
         }
         PhaseCommand::Demote { agent, why, json } => {
-            let command = Command::SetPhase { agent: *agent, phase: Phase::Observe, stop_epoch, why: why.clone() };
+            let command = Command::SetPhase {
+                agent: *agent,
+                phase: Phase::Observe,
+                stop_epoch,
+                why: why.clone(),
+            };
             submit_and_print(wiring, command, format!("{agent} is in observe"), *json).await
         }
     }
@@ -133,11 +175,18 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
 fn warn_of_cap(policy: &Policy, agent: AgentKind, phase: Phase) {
     let highest = policy.highest_phase(agent);
     if highest < phase {
-        println!("{agent} is limited to {highest} by a cap in the policy: see `picket policy show`");
+        println!(
+            "{agent} is limited to {highest} by a cap in the policy: see `picket policy show`"
+        );
     }
 }
 
-async fn submit_and_print(wiring: &Wiring, command: Command, message: String, json: bool) -> anyhow::Result<()> {
+async fn submit_and_print(
+    wiring: &Wiring,
+    command: Command,
+    message: String,
+    json: bool,
+) -> anyhow::Result<()> {
     let answer = super::submit(wiring, command).await?;
     if json {
         return super::print_json(&answer);

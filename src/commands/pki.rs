@@ -31,7 +31,8 @@ pub enum PkiCommand {
     Issue {
         /// Directory created by `picket pki init`. Must contain ca.key.
         dir: PathBuf,
-        /// Identities to issue certificates for: node:N, human:NAME, observer:CLUSTER, actuator:CLUSTER, agent:KIND, dashboard, gateway.
+        /// Identities to issue certificates for: node:N, human:NAME, observer:CLUSTER,
+        /// actuator:CLUSTER, agent:KIND, dashboard, gateway.
         #[arg(required = true)]
         principals: Vec<Principal>,
         /// Comma-separated host names and IP addresses of the coordinator nodes.
@@ -60,26 +61,56 @@ pub enum PkiCommand {
 /// Returns an error if the folder already contains certificates or cannot be written.
 pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
     let (dir, json, stems, message) = match command {
-        PkiCommand::Init { dir, clusters, people, nodes, hosts, json } => {
+        PkiCommand::Init {
+            dir,
+            clusters,
+            people,
+            nodes,
+            hosts,
+            json,
+        } => {
             let principals = all_principals(*nodes, clusters, people);
             pki::init(dir, &principals, hosts)?;
             let message = format!(
-                "{} certificates and the permit key are in {}; keep ca.key and permit-signing.key only on the coordinator's machines",
+                "{} certificates and the permit key are in {}; keep ca.key and permit-signing.key \
+                 only on the coordinator's machines",
                 principals.len(),
                 dir.display()
             );
-            (dir, json, principals.iter().map(Principal::file_stem).collect(), message)
+            (
+                dir,
+                json,
+                principals.iter().map(Principal::file_stem).collect(),
+                message,
+            )
         }
-        PkiCommand::Issue { dir, principals, hosts, json } => {
+        PkiCommand::Issue {
+            dir,
+            principals,
+            hosts,
+            json,
+        } => {
             pki::issue(dir, principals, hosts)?;
-            let line = |principal: &Principal| format!("{principal}: {0}.pem and {0}.key in {1}", principal.file_stem(), dir.display());
+            let line = |principal: &Principal| {
+                format!(
+                    "{principal}: {0}.pem and {0}.key in {1}",
+                    principal.file_stem(),
+                    dir.display()
+                )
+            };
             let message = principals.iter().map(line).collect::<Vec<_>>().join("\n");
-            (dir, json, principals.iter().map(Principal::file_stem).collect(), message)
+            (
+                dir,
+                json,
+                principals.iter().map(Principal::file_stem).collect(),
+                message,
+            )
         }
         PkiCommand::GatewayTls { dir, hosts, json } => {
             pki::issue_gateway_tls(dir, hosts)?;
             let message = format!(
-                "{0}.pem and {0}.key, valid for {1}\nstart the gateway with them as --tls-cert and --tls-key; senders check the certificate with {2}",
+                "{0}.pem and {0}.key, valid for {1}\nstart the gateway with them as --tls-cert \
+                 and --tls-key; senders check the certificate with {2}",
                 dir.join(pki::GATEWAY_TLS).display(),
                 hosts.join(", "),
                 dir.join("ca.pem").display()
@@ -88,9 +119,16 @@ pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
         }
     };
     if *json {
-        let files = |extension: &str| stems.iter().map(|stem| dir.join(format!("{stem}.{extension}"))).collect::<Vec<_>>();
+        let files = |extension: &str| {
+            stems
+                .iter()
+                .map(|stem| dir.join(format!("{stem}.{extension}")))
+                .collect::<Vec<_>>()
+        };
         let (ca, certificates, keys) = (dir.join("ca.pem"), files("pem"), files("key"));
-        return super::print_json(&serde_json::json!({ "ca": ca, "certificates": certificates, "keys": keys }));
+        return super::print_json(
+            &serde_json::json!({ "ca": ca, "certificates": certificates, "keys": keys }),
+        );
     }
     println!("{message}");
     Ok(())

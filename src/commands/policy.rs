@@ -34,7 +34,9 @@ pub enum PolicyCommand {
     },
     /// Replace the policy with the contents of a file.
     ///
-    /// The policy applies immediately, including to actions that are permitted but not yet claimed. Start from the output of `picket policy show` and keep its `version`: the command fails if the policy has changed since then.
+    /// The policy applies immediately, including to actions that are permitted but not yet claimed.
+    /// Start from the output of `picket policy show` and keep its `version`: the command fails if
+    /// the policy has changed since then.
     Set {
         /// Policy file in YAML or JSON.
         file: PathBuf,
@@ -42,7 +44,8 @@ pub enum PolicyCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Block changes for a period, starting now. Undos are still allowed. For recurring freezes, use `picket policy set`.
+    /// Block changes for a period, starting now. Undos are still allowed. For recurring freezes,
+    /// use `picket policy set`.
     Freeze {
         /// Duration of the freeze, such as `90m`, `4h` or `2d`.
         #[arg(long = "for", value_name = "TIME")]
@@ -113,7 +116,9 @@ pub enum PolicyCommand {
 }
 
 fn agent_file(text: &str) -> anyhow::Result<(AgentKind, PathBuf)> {
-    let (name, file) = text.split_once('=').context("expected AGENT=FILE, such as sre=sre.cedar")?;
+    let (name, file) = text
+        .split_once('=')
+        .context("expected AGENT=FILE, such as sre=sre.cedar")?;
     Ok((parse_agent(name)?, file.into()))
 }
 
@@ -130,49 +135,98 @@ fn kind(text: &str) -> Result<RemediationKind, String> {
 /// # Errors
 /// Returns an error if the file contains no valid policy, or if the coordinator does not answer or
 /// refuses.
-pub async fn run(wiring: impl FnOnce() -> anyhow::Result<Wiring>, command: &PolicyCommand) -> anyhow::Result<()> {
+pub async fn run(
+    wiring: impl FnOnce() -> anyhow::Result<Wiring>,
+    command: &PolicyCommand,
+) -> anyhow::Result<()> {
     match command {
-        PolicyCommand::Show { .. } => super::print_json(&super::user_client(&wiring()?)?.policy().await?),
-        PolicyCommand::Check { file, json } if rules::is_rules_file(file) => rules::check(file, *json),
-        PolicyCommand::Rules { agent, shipped: true, json: true, .. } => {
+        PolicyCommand::Show { .. } => {
+            super::print_json(&super::user_client(&wiring()?)?.policy().await?)
+        }
+        PolicyCommand::Check { file, json } if rules::is_rules_file(file) => {
+            rules::check(file, *json)
+        }
+        PolicyCommand::Rules {
+            agent,
+            shipped: true,
+            json: true,
+            ..
+        } => {
             let rules = picket_rules::shipped(*agent);
             super::print_json(&serde_json::json!({ "agent": agent, "rules": rules }))
         }
-        PolicyCommand::Rules { agent, shipped: true, .. } => {
+        PolicyCommand::Rules {
+            agent,
+            shipped: true,
+            ..
+        } => {
             print!("{}", picket_rules::shipped(*agent));
             Ok(())
         }
-        PolicyCommand::Rules { agent, file, none, json, .. } if *none || file.is_some() => {
+        PolicyCommand::Rules {
+            agent,
+            file,
+            none,
+            json,
+            ..
+        } if *none || file.is_some() => {
             let wiring = wiring()?;
-            let policy = rules::with(super::user_client(&wiring)?.policy().await?, *agent, file.as_deref())?;
+            let policy = rules::with(
+                super::user_client(&wiring)?.policy().await?,
+                *agent,
+                file.as_deref(),
+            )?;
             let version = put(&wiring, policy, *json).await?;
             if !json {
-                println!("policy version {version} is in force; permits that {agent} received under the previous rules are cancelled");
+                println!(
+                    "policy version {version} is in force; permits that {agent} received under \
+                     the previous rules are cancelled"
+                );
             }
             Ok(())
         }
         PolicyCommand::Rules { agent, json, .. } => {
-            let in_force = super::user_client(&wiring()?)?.policy().await?.rules.remove(agent);
+            let in_force = super::user_client(&wiring()?)?
+                .policy()
+                .await?
+                .rules
+                .remove(agent);
             match in_force {
-                rules if *json => super::print_json(&serde_json::json!({ "agent": agent, "rules": rules })),
+                rules if *json => {
+                    super::print_json(&serde_json::json!({ "agent": agent, "rules": rules }))
+                }
                 Some(rules) => {
                     print!("{rules}");
                     Ok(())
                 }
                 None => {
-                    println!("no rules are in force for {agent}, so only the limits apply (`--shipped` prints example rules)");
+                    println!(
+                        "no rules are in force for {agent}, so only the limits apply (`--shipped` \
+                         prints example rules)"
+                    );
                     Ok(())
                 }
             }
         }
-        PolicyCommand::Explain { action, rules, json } => rules::explain(&wiring()?, action, rules, *json).await,
-        PolicyCommand::Replay { since, rules, json } => rules::replay(&wiring()?, since.ms(), rules, *json).await,
+        PolicyCommand::Explain {
+            action,
+            rules,
+            json,
+        } => rules::explain(&wiring()?, action, rules, *json).await,
+        PolicyCommand::Replay { since, rules, json } => {
+            rules::replay(&wiring()?, since.ms(), rules, *json).await
+        }
         PolicyCommand::Check { file, json } => {
             let policy = read(file)?;
             if *json {
                 return super::print_json(&policy);
             }
-            println!("{}: a policy with {} caps, made from version {}", file.display(), policy.caps.len(), policy.version);
+            println!(
+                "{}: a policy with {} caps, made from version {}",
+                file.display(),
+                policy.caps.len(),
+                policy.version
+            );
             Ok(())
         }
         PolicyCommand::Set { file, json } => {
@@ -182,18 +236,38 @@ pub async fn run(wiring: impl FnOnce() -> anyhow::Result<Wiring>, command: &Poli
             }
             Ok(())
         }
-        PolicyCommand::Freeze { lasts, cluster, namespace, except, why, json } => {
+        PolicyCommand::Freeze {
+            lasts,
+            cluster,
+            namespace,
+            except,
+            why,
+            json,
+        } => {
             let wiring = wiring()?;
             let person = super::user_client(&wiring)?;
             let now = person.status().await?.now;
             let mut policy = person.policy().await?;
-            let when = FreezeTime::Between { from: now, until: now.plus_ms(lasts.ms()) };
+            let when = FreezeTime::Between {
+                from: now,
+                until: now.plus_ms(lasts.ms()),
+            };
             let (cluster, namespace) = (cluster.as_deref().map(Into::into), namespace.clone());
-            policy.freezes.retain(|freeze| !matches!(freeze.when, FreezeTime::Between { until, .. } if until <= now));
-            policy.freezes.push(Freeze { cluster, namespace, when, except: except.clone(), why: why.clone() });
+            policy.freezes.retain(
+                |freeze| !matches!(freeze.when, FreezeTime::Between { until, .. } if until <= now),
+            );
+            policy.freezes.push(Freeze {
+                cluster,
+                namespace,
+                when,
+                except: except.clone(),
+                why: why.clone(),
+            });
             put(&wiring, policy, *json).await?;
             if !json {
-                println!("changes are frozen for {lasts}; `picket policy thaw` ends the freeze early");
+                println!(
+                    "changes are frozen for {lasts}; `picket policy thaw` ends the freeze early"
+                );
             }
             Ok(())
         }
@@ -201,7 +275,9 @@ pub async fn run(wiring: impl FnOnce() -> anyhow::Result<Wiring>, command: &Poli
             let wiring = wiring()?;
             let mut policy = super::user_client(&wiring)?.policy().await?;
             let before = policy.freezes.len();
-            policy.freezes.retain(|freeze| !matches!(freeze.when, FreezeTime::Between { .. }));
+            policy
+                .freezes
+                .retain(|freeze| !matches!(freeze.when, FreezeTime::Between { .. }));
             let ended = before - policy.freezes.len();
             put(&wiring, policy, *json).await?;
             if !json {
@@ -215,11 +291,19 @@ pub async fn run(wiring: impl FnOnce() -> anyhow::Result<Wiring>, command: &Poli
 /// Puts a policy in force, if the version that it was made from is still current. Prints the new
 /// policy if `json` is set.
 async fn put(wiring: &Wiring, seen: Policy, json: bool) -> anyhow::Result<u64> {
-    let policy = Policy { version: seen.version + 1, ..seen };
+    let policy = Policy {
+        version: seen.version + 1,
+        ..seen
+    };
     let version = policy.version;
-    super::submit(wiring, Command::SetPolicy { policy: Box::new(policy) })
-        .await
-        .context("the policy was not set (`picket policy show` prints the one in force)")?;
+    super::submit(
+        wiring,
+        Command::SetPolicy {
+            policy: Box::new(policy),
+        },
+    )
+    .await
+    .context("the policy was not set (`picket policy show` prints the one in force)")?;
     if json {
         super::print_json(&super::user_client(wiring)?.policy().await?)?;
     }

@@ -17,27 +17,42 @@ pub fn markdown(mut root: Command) -> String {
     let mut page = format!("{INTRODUCTION}\n| command | description |\n|---|---|\n");
     for command in subcommands(&root) {
         let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());
-        page += &format!("| [`{name}`](#picket-{name}) | {} |\n", cell(&sentence(about)));
+        page += &format!(
+            "| [`{name}`](#picket-{name}) | {} |\n",
+            cell(&sentence(about))
+        );
     }
     page += "\n## Global options\n";
-    page += &argument_table(root.get_arguments().filter(|argument| argument.is_global_set()));
+    page += &argument_table(
+        root.get_arguments()
+            .filter(|argument| argument.is_global_set()),
+    );
     page.extend(subcommands(&root).map(|command| section(command, 2)));
     page
 }
 
 fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
-    command.get_subcommands().filter(|command| !command.is_hide_set() && command.get_name() != "help")
+    command
+        .get_subcommands()
+        .filter(|command| !command.is_hide_set() && command.get_name() != "help")
 }
 
 fn section(command: &Command, depth: usize) -> String {
     let name = command.get_bin_name().unwrap_or_default();
-    let about = command.get_long_about().or(command.get_about()).unwrap_or_default();
+    let about = command
+        .get_long_about()
+        .or(command.get_about())
+        .unwrap_or_default();
     let mut text = format!("\n{} {name}\n\n{}\n", "#".repeat(depth), sentence(about));
     if !command.is_subcommand_required_set() {
         let usage = command.clone().help_template("{usage}").render_help();
         text += &format!("\n    {}\n", usage.to_string().trim());
     }
-    text += &argument_table(command.get_arguments().filter(|argument| !argument.is_global_set()));
+    text += &argument_table(
+        command
+            .get_arguments()
+            .filter(|argument| !argument.is_global_set()),
+    );
     text.extend(subcommands(command).map(|command| section(command, depth + 1)));
     text
 }
@@ -47,15 +62,28 @@ fn argument_table<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
         .filter(|argument| !argument.is_hide_set() && argument.get_id() != "help")
         .map(|argument| format!("| `{argument}` | {} |\n", cell(&describe(argument))))
         .collect();
-    if rows.is_empty() { rows } else { format!("\n| argument | description |\n|---|---|\n{rows}") }
+    if rows.is_empty() {
+        rows
+    } else {
+        format!("\n| argument | description |\n|---|---|\n{rows}")
+    }
 }
 
 fn describe(argument: &Arg) -> String {
-    let mut text = sentence(argument.get_long_help().or(argument.get_help()).unwrap_or_default());
+    let mut text = sentence(
+        argument
+            .get_long_help()
+            .or(argument.get_help())
+            .unwrap_or_default(),
+    );
     if !argument.get_action().takes_values() {
         return text;
     }
-    let choices: Vec<_> = argument.get_possible_values().iter().map(|value| format!("`{}`", value.get_name())).collect();
+    let choices: Vec<_> = argument
+        .get_possible_values()
+        .iter()
+        .map(|value| format!("`{}`", value.get_name()))
+        .collect();
     if choices.len() > 1 {
         text += &format!(" One of {}.", choices.join(", "));
     }
@@ -76,5 +104,8 @@ fn sentence(help: &clap::builder::StyledStr) -> String {
 }
 
 fn cell(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ").replace('|', "\\|")
+    text.split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ")
+        .replace('|', "\\|")
 }

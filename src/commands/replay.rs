@@ -23,9 +23,11 @@ use std::time::{Duration, Instant};
 /// Replay recorded telemetry.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ReplayOptions {
-    /// File, directory or archive to replay: OTLP JSON from the Collector's file exporter, or NAB or PetShop data.
+    /// File, directory or archive to replay: OTLP JSON from the Collector's file exporter, or NAB
+    /// or PetShop data.
     pub path: PathBuf,
-    /// Playback speed as a multiple of real time. Defaults to 60 for OTLP files and 3600 for other data.
+    /// Playback speed as a multiple of real time. Defaults to 60 for OTLP files and 3600 for other
+    /// data.
     #[arg(long)]
     pub speed: Option<f64>,
     /// Stop after this many seconds of real time.
@@ -42,7 +44,8 @@ const CLUSTER: &str = "recorded";
 const STEP_MS: i64 = 300_000;
 /// Event time between two steps of an agent that reads live telemetry.
 const LIVE_STEP_MS: i64 = 5_000;
-/// Maximum size of a replayed request. A file may contain larger requests than a Collector would send.
+/// Maximum size of a replayed request. A file may contain larger requests than a Collector would
+/// send.
 const BODY_BYTES_MAX: usize = 64 << 20;
 /// Default speed for NAB, PetShop and other tables.
 const TABLE_SPEED: f64 = 3600.0;
@@ -76,26 +79,53 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
     let bus_server = server::spawn(&folder.join("nats"), 0)?;
     let bus = JetStreamBus::connect(&bus_server.url(), StreamSettings::default()).await?;
     let start = Timestamp(1_767_600_000_000);
-    let has_tables = recordings.iter().any(|recording| !recording.points.is_empty());
-    let speed = options.speed.unwrap_or(if has_tables { TABLE_SPEED } else { REQUEST_SPEED });
+    let has_tables = recordings
+        .iter()
+        .any(|recording| !recording.points.is_empty());
+    let speed = options.speed.unwrap_or(if has_tables {
+        TABLE_SPEED
+    } else {
+        REQUEST_SPEED
+    });
     let clock = RunClock::new(start, speed);
     let token = hex::encode(rand::random::<[u8; 16]>());
-    let tokens = [(token.clone(), TokenGrant { cluster: CLUSTER.into(), replay: true })].into();
+    let tokens = [(
+        token.clone(),
+        TokenGrant {
+            cluster: CLUSTER.into(),
+            replay: true,
+        },
+    )]
+    .into();
     let ingestor = BusIngestor::new(Arc::new(bus.clone()), BUFFER_BATCHES);
-    let config = GatewayConfig { body_max_bytes: BODY_BYTES_MAX, ..GatewayConfig::local(tokens, clock) };
+    let config = GatewayConfig {
+        body_max_bytes: BODY_BYTES_MAX,
+        ..GatewayConfig::local(tokens, clock)
+    };
     let gateway = serve(config, Arc::new(ingestor)).await?;
-    let target = Target { url: format!("http://{}", gateway.http_addr), token };
+    let target = Target {
+        url: format!("http://{}", gateway.http_addr),
+        token,
+    };
 
     let key = ed25519_dalek::SigningKey::from_bytes(&rand::random());
-    let coordinator = InMemoryCoordinator::new(Settings::default(), key, Arc::new(move || clock.now()));
+    let coordinator =
+        InMemoryCoordinator::new(Settings::default(), key, Arc::new(move || clock.now()));
     let ports = AgentPorts {
         bus,
         coordinator: coordinator.handle(Principal::Agent(AgentKind::Sre)),
-        engine: EvidenceEngine::new(tokio::task::spawn_blocking(retriever).await??, EngineSettings::default()),
+        engine: EvidenceEngine::new(
+            tokio::task::spawn_blocking(retriever).await??,
+            EngineSettings::default(),
+        ),
         policy: EarlyPolicy::default(),
         notifier: Pager::new(""),
     };
-    let mut agent = AgentGroup::new([(profile(AgentKind::Sre), ports)], agent_settings(step_ms(&recordings, speed)), 0);
+    let mut agent = AgentGroup::new(
+        [(profile(AgentKind::Sre), ports)],
+        agent_settings(step_ms(&recordings, speed)),
+        0,
+    );
 
     let bar = if options.json {
         indicatif::ProgressBar::hidden()
@@ -103,7 +133,9 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         indicatif::ProgressBar::new(recordings.iter().map(Recording::signals).sum())
     };
     let http = reqwest::Client::new();
-    let end = options.seconds.map(|s| Instant::now() + Duration::from_secs(s));
+    let end = options
+        .seconds
+        .map(|s| Instant::now() + Duration::from_secs(s));
     let in_time = || end.is_none_or(|end| Instant::now() < end);
     let mut found = ReplaySummary::default();
     let mut incidents = std::collections::BTreeMap::new();
@@ -111,9 +143,14 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         found.recordings += 1;
         let before = bar.position();
         let progress = bar.clone();
-        let playing = play(recording, &target, &http, &clock, clock.now(), move |played: ReplayProgress| {
-            progress.set_position(before + played.points)
-        });
+        let playing = play(
+            recording,
+            &target,
+            &http,
+            &clock,
+            clock.now(),
+            move |played: ReplayProgress| progress.set_position(before + played.points),
+        );
         tokio::pin!(playing);
         while in_time() {
             tokio::select! {
@@ -121,21 +158,40 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
                 () = tokio::time::sleep(PAUSE) => {}
             }
             agent.step(clock.now()).await?;
-            incidents.extend(agent.cases().map(|(id, case)| (id.clone(), case.diagnosis.clone())));
+            incidents.extend(
+                agent
+                    .cases()
+                    .map(|(id, case)| (id.clone(), case.diagnosis.clone())),
+            );
         }
     }
     found.points = bar.position();
     // The last measurements may still be on their way through the bus.
     agent.step(clock.now()).await?;
-    incidents.extend(agent.cases().map(|(id, case)| (id.clone(), case.diagnosis.clone())));
+    incidents.extend(
+        agent
+            .cases()
+            .map(|(id, case)| (id.clone(), case.diagnosis.clone())),
+    );
     bar.finish_and_clear();
     gateway.shutdown().await;
     drop(bus_server);
     _ = std::fs::remove_dir_all(&folder);
     let entries = coordinator.state().entries(usize::MAX);
-    let permitted = entries.iter().filter(|e| e.history.iter().any(|(_, state)| *state == EntryState::Permitted)).count();
+    let permitted = entries
+        .iter()
+        .filter(|e| {
+            e.history
+                .iter()
+                .any(|(_, state)| *state == EntryState::Permitted)
+        })
+        .count();
     found.incidents = incidents.len();
-    found.diagnosed = incidents.values().flatten().filter(|d| matches!(d.verdict, Verdict::Cause { .. })).count();
+    found.diagnosed = incidents
+        .values()
+        .flatten()
+        .filter(|d| matches!(d.verdict, Verdict::Cause { .. }))
+        .count();
     found.permitted = permitted;
     if options.json {
         return super::print_json(&found);
@@ -147,10 +203,13 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the event time between two steps. For OTLP requests, it matches the agent's real step at this speed, but is never shorter
-/// than with live telemetry.
+/// Returns the event time between two steps. For OTLP requests, it matches the agent's real step at
+/// this speed, but is never shorter than with live telemetry.
 fn step_ms(recordings: &[Recording], speed: f64) -> i64 {
-    if recordings.iter().any(|recording| !recording.points.is_empty()) {
+    if recordings
+        .iter()
+        .any(|recording| !recording.points.is_empty())
+    {
         return STEP_MS;
     }
     ((PAUSE.as_millis() as f64 * speed) as i64).clamp(LIVE_STEP_MS, STEP_MS)
@@ -174,7 +233,10 @@ fn agent_settings(step_ms: i64) -> AgentSettings {
             event_hold_ms: 2 * step_ms,
             ..DetectionSettings::default()
         },
-        correlation: CorrelationSettings { dedup_window_ms: 4 * step_ms, ..CorrelationSettings::default() },
+        correlation: CorrelationSettings {
+            dedup_window_ms: 4 * step_ms,
+            ..CorrelationSettings::default()
+        },
         stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
     }
 }

@@ -27,18 +27,25 @@ pub fn check(file: &Path, json: bool) -> anyhow::Result<()> {
     if json {
         return super::print_json(&json!({ "rules": names }));
     }
-    println!("{}: {} valid rules: {}", file.display(), names.len(), names.join(", "));
+    println!(
+        "{}: {} valid rules: {}",
+        file.display(),
+        names.len(),
+        names.join(", ")
+    );
     Ok(())
 }
 
 /// Returns true if a file contains rules and not a policy.
 #[must_use]
 pub fn is_rules_file(file: &Path) -> bool {
-    file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("cedar"))
+    file.extension()
+        .is_some_and(|extension| extension.eq_ignore_ascii_case("cedar"))
 }
 
 fn read(file: &Path) -> anyhow::Result<(String, RuleSet)> {
-    let text = picket_files::read_text(file).with_context(|| format!("{}: cannot be read", file.display()))?;
+    let text = picket_files::read_text(file)
+        .with_context(|| format!("{}: cannot be read", file.display()))?;
     let set = RuleSet::read(&text, 0).with_context(|| file.display().to_string())?;
     Ok((text, set))
 }
@@ -60,26 +67,46 @@ pub fn with(policy: Policy, agent: AgentKind, file: Option<&Path>) -> anyhow::Re
 struct AgentRules(BTreeMap<AgentKind, RuleSet>);
 
 impl AgentRules {
-    async fn new(wiring: &Wiring, files: &[(AgentKind, std::path::PathBuf)]) -> anyhow::Result<Self> {
+    async fn new(
+        wiring: &Wiring,
+        files: &[(AgentKind, std::path::PathBuf)],
+    ) -> anyhow::Result<Self> {
         if !files.is_empty() {
-            return files.iter().map(|(agent, file)| Ok((*agent, read(file)?.1))).collect::<anyhow::Result<_>>().map(Self);
+            return files
+                .iter()
+                .map(|(agent, file)| Ok((*agent, read(file)?.1)))
+                .collect::<anyhow::Result<_>>()
+                .map(Self);
         }
         let policy = super::user_client(wiring)?.policy().await?;
-        let sets = policy.rules.iter().map(|(agent, text)| Ok((*agent, RuleSet::read(text, policy.version)?)));
+        let sets = policy
+            .rules
+            .iter()
+            .map(|(agent, text)| Ok((*agent, RuleSet::read(text, policy.version)?)));
         sets.collect::<anyhow::Result<_>>().map(Self)
     }
 
     /// Evaluates the rules for a question. Only the limits apply to an agent without rules.
     fn ask(&self, question: &RuleQuestion) -> RuleAnswer {
-        let free = || RuleAnswer { policy_version: 0, allowed: true, by: Vec::new(), errors: Vec::new() };
-        self.0.get(&question.agent).map_or_else(free, |rules| rules.ask(question))
+        let free = || RuleAnswer {
+            policy_version: 0,
+            allowed: true,
+            by: Vec::new(),
+            errors: Vec::new(),
+        };
+        self.0
+            .get(&question.agent)
+            .map_or_else(free, |rules| rules.ask(question))
     }
 
     fn explain(&self, question: &RuleQuestion) -> String {
         if self.0.contains_key(&question.agent) {
             self.ask(question).why()
         } else {
-            format!("there are no rules for {}: only the limits apply", question.agent)
+            format!(
+                "there are no rules for {}: only the limits apply",
+                question.agent
+            )
         }
     }
 }
@@ -89,27 +116,48 @@ impl AgentRules {
 ///
 /// # Errors
 /// Returns an error if there is no question in it, or if the rules cannot be read.
-pub async fn explain(wiring: &Wiring, question: &str, files: &[(AgentKind, std::path::PathBuf)], json: bool) -> anyhow::Result<()> {
+pub async fn explain(
+    wiring: &Wiring,
+    question: &str,
+    files: &[(AgentKind, std::path::PathBuf)],
+    json: bool,
+) -> anyhow::Result<()> {
     let question = match picket_files::read_text(question) {
-        Ok(text) => question_in(&text).with_context(|| format!("{question}: neither a rule query nor a ledger entry"))?,
+        Ok(text) => question_in(&text)
+            .with_context(|| format!("{question}: neither a rule query nor a ledger entry"))?,
         Err(_) => {
             let entries = super::user_client(wiring)?.entries(ENTRIES_MAX).await?;
-            let entry = entries.into_iter().find(|entry| entry.id.as_str() == question);
-            let entry = entry.with_context(|| format!("`{question}` is neither a file nor a known ledger entry"))?;
-            *entry.asked.with_context(|| format!("{question} is an undo, and rules do not apply to undos"))?
+            let entry = entries
+                .into_iter()
+                .find(|entry| entry.id.as_str() == question);
+            let entry = entry.with_context(|| {
+                format!("`{question}` is neither a file nor a known ledger entry")
+            })?;
+            *entry.asked.with_context(|| {
+                format!("{question} is an undo, and rules do not apply to undos")
+            })?
         }
     };
     let asked = AgentRules::new(wiring, files).await?;
     if json {
         return super::print_json(&json!({ "question": question, "answer": asked.ask(&question) }));
     }
-    println!("{} on {} by {}: {}", question.kind, question.service, question.agent, asked.explain(&question));
+    println!(
+        "{} on {} by {}: {}",
+        question.kind,
+        question.service,
+        question.agent,
+        asked.explain(&question)
+    );
     Ok(())
 }
 
 fn question_in(text: &str) -> anyhow::Result<RuleQuestion> {
     match serde_json::from_str::<LedgerEntry>(text) {
-        Ok(LedgerEntry { asked: Some(question), .. }) => Ok(*question),
+        Ok(LedgerEntry {
+            asked: Some(question),
+            ..
+        }) => Ok(*question),
         Ok(_) => bail!("the entry is an undo, and rules do not apply to undos"),
         Err(_) => Ok(serde_json::from_str(text)?),
     }
@@ -119,7 +167,12 @@ fn question_in(text: &str) -> anyhow::Result<RuleQuestion> {
 ///
 /// # Errors
 /// Returns an error if the coordinator does not answer, or if the rules cannot be read.
-pub async fn replay(wiring: &Wiring, since_ms: i64, files: &[(AgentKind, std::path::PathBuf)], json: bool) -> anyhow::Result<()> {
+pub async fn replay(
+    wiring: &Wiring,
+    since_ms: i64,
+    files: &[(AgentKind, std::path::PathBuf)],
+    json: bool,
+) -> anyhow::Result<()> {
     let asked = AgentRules::new(wiring, files).await?;
     let person = super::user_client(wiring)?;
     let since = person.status().await?.now.plus_ms(-since_ms);
@@ -132,10 +185,25 @@ pub async fn replay(wiring: &Wiring, since_ms: i64, files: &[(AgentKind, std::pa
     let rows: Vec<[String; 5]> = replayed
         .changes
         .iter()
-        .map(|c| [c.entry.clone(), c.agent.to_string(), c.act.clone(), format!("{:?}", c.then), c.now.why()])
+        .map(|c| {
+            [
+                c.entry.clone(),
+                c.agent.to_string(),
+                c.act.clone(),
+                format!("{:?}", c.then),
+                c.now.why(),
+            ]
+        })
         .collect();
-    println!("{} proposals; refused by rules then {}, now {}", replayed.asked, replayed.refused_then, replayed.refused_now);
-    table::print(["ENTRY", "AGENT", "ACTION", "STATE", "NOW"], &rows, "nothing would change");
+    println!(
+        "{} proposals; refused by rules then {}, now {}",
+        replayed.asked, replayed.refused_then, replayed.refused_now
+    );
+    table::print(
+        ["ENTRY", "AGENT", "ACTION", "STATE", "NOW"],
+        &rows,
+        "nothing would change",
+    );
     Ok(())
 }
 
@@ -162,15 +230,26 @@ fn replayed(entries: &[LedgerEntry], since: Timestamp, asked: &AgentRules) -> Re
     use picket_core::limits::LimitRule;
     let mut replayed = ReplaySummary::default();
     for entry in entries {
-        let Some(question) = entry.asked.as_ref().filter(|question| question.at >= since) else { continue };
+        let Some(question) = entry.asked.as_ref().filter(|question| question.at >= since) else {
+            continue;
+        };
         let now = asked.ask(question);
-        let refused = entry.violations.iter().any(|violation| violation.rule == LimitRule::UserPolicy);
+        let refused = entry
+            .violations
+            .iter()
+            .any(|violation| violation.rule == LimitRule::UserPolicy);
         replayed.asked += 1;
         replayed.refused_then += usize::from(refused);
         replayed.refused_now += usize::from(!now.allowed);
         if refused == now.allowed {
             let act = entry.work.action().sentence();
-            replayed.changes.push(Change { entry: entry.id.to_string(), agent: question.agent, act, then: entry.state, now });
+            replayed.changes.push(Change {
+                entry: entry.id.to_string(),
+                agent: question.agent,
+                act,
+                then: entry.state,
+                now,
+            });
         }
     }
     replayed

@@ -1,5 +1,5 @@
-//! `picket incident silence`: confirms a silence that Picket has proposed. The command sends the confirmation over the bus, because
-//! the dashboard process calls the Alertmanager.
+//! `picket incident silence`: confirms a silence that Picket has proposed. The command sends the
+//! confirmation over the bus, because the dashboard process calls the Alertmanager.
 
 use super::table;
 use crate::wiring::Wiring;
@@ -23,18 +23,37 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
     let bus = wiring.bus().await?;
     let topic = format!("{}{incident}", Proposal::TOPIC_PREFIX);
     let seen = latest_value(&bus, &topic, 0).await?;
-    let seen = seen.with_context(|| format!("no silence is proposed for `{incident}` (see docs/alerts.md)"))?;
+    let seen = seen
+        .with_context(|| format!("no silence is proposed for `{incident}` (see docs/alerts.md)"))?;
     let proposal: Proposal = serde_json::from_slice(&seen.value)?;
     if !json {
-        let rows: Vec<_> = proposal.alert_lines().into_iter().map(|alert| [alert]).collect();
+        let rows: Vec<_> = proposal
+            .alert_lines()
+            .into_iter()
+            .map(|alert| [alert])
+            .collect();
         table::print(["ALERT"], &rows, "no alerts");
     }
     let person = super::person();
-    // Signs the digest of the alerts printed above. The digest in the proposal comes from the bus and may be forged.
-    let (digest, at) = (Proposal::digest_of(&proposal.alerts), picket_chatops::wall_clock()().0);
-    let mut request = SilenceRequest { incident: proposal.incident, digest, by: person.to_string(), at, signature: String::new() };
+    // Signs the digest of the alerts printed above. The digest in the proposal comes from the bus
+    // and may be forged.
+    let (digest, at) = (
+        Proposal::digest_of(&proposal.alerts),
+        picket_chatops::wall_clock()().0,
+    );
+    let mut request = SilenceRequest {
+        incident: proposal.incident,
+        digest,
+        by: person.to_string(),
+        at,
+        signature: String::new(),
+    };
     request.signature = Identity::read(wiring.pki(), &person)?.sign(&request.statement())?;
-    bus.put(&format!("{}{incident}", SilenceRequest::TOPIC_PREFIX), serde_json::to_vec(&request)?).await?;
+    bus.put(
+        &format!("{}{incident}", SilenceRequest::TOPIC_PREFIX),
+        serde_json::to_vec(&request)?,
+    )
+    .await?;
     let answer = tokio::time::timeout(RESPONSE_TIMEOUT, async {
         loop {
             if let Some(answer) = latest_value(&bus, &topic, seen.revision).await? {
@@ -43,7 +62,9 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     });
-    let answer = answer.await.context("no answer: check that `picket dashboard`, which calls the Alertmanager, is running")??;
+    let answer = answer.await.context(
+        "no answer: check that `picket dashboard`, which calls the Alertmanager, is running",
+    )??;
     let proposal: Proposal = serde_json::from_slice(&answer.value)?;
     if let Some(why) = &proposal.failed {
         bail!("the alerts are not silenced: {why}");
@@ -51,11 +72,22 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
     if json {
         return super::print_json(&proposal);
     }
-    println!("silenced for {} minutes: {}", proposal.minutes, proposal.service);
+    println!(
+        "silenced for {} minutes: {}",
+        proposal.minutes, proposal.service
+    );
     Ok(())
 }
 
 /// Returns the latest value of a topic if its revision is newer than `since`.
-async fn latest_value(bus: &JetStreamBus, topic: &str, since: u64) -> anyhow::Result<Option<TopicValue>> {
-    Ok(bus.latest(topic, since).await?.into_iter().find(|value| value.topic == topic))
+async fn latest_value(
+    bus: &JetStreamBus,
+    topic: &str,
+    since: u64,
+) -> anyhow::Result<Option<TopicValue>> {
+    Ok(bus
+        .latest(topic, since)
+        .await?
+        .into_iter()
+        .find(|value| value.topic == topic))
 }

@@ -12,7 +12,8 @@ use std::os::unix::fs::{OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The default user of a local mesh. Commands use this user's certificate unless `PICKET_AS` is set.
+/// The default user of a local mesh. Commands use this user's certificate unless `PICKET_AS` is
+/// set.
 pub const OPERATOR: &str = "operator";
 /// How long a coordinator may take to elect a leader.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,8 +22,12 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 #[must_use]
 pub fn runs() -> PathBuf {
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let cache = cache.or_else(|| std::env::var_os("HOME").map(|home| Path::new(&home).join(".cache")));
-    cache.unwrap_or_else(std::env::temp_dir).join("picket").join("demo")
+    let cache =
+        cache.or_else(|| std::env::var_os("HOME").map(|home| Path::new(&home).join(".cache")));
+    cache
+        .unwrap_or_else(std::env::temp_dir)
+        .join("picket")
+        .join("demo")
 }
 
 /// Returns the default configuration file, which belongs to the most recently started mesh.
@@ -44,7 +49,8 @@ pub fn make_current(folder: &Path) -> anyhow::Result<()> {
     symlink(folder, &link).with_context(|| format!("{}: cannot be created", link.display()))
 }
 
-/// Allocates free local ports. Each stays bound until this value is dropped, so no port is returned twice.
+/// Allocates free local ports. Each stays bound until this value is dropped, so no port is returned
+/// twice.
 #[derive(Default)]
 pub struct Ports(Vec<TcpListener>);
 
@@ -75,13 +81,19 @@ impl Ports {
     }
 }
 
-/// Binds a free port, preferably below 32768. Linux uses higher ports for outgoing connections, which could take the port before its component starts.
+/// Binds a free port, preferably below 32768. Linux uses higher ports for outgoing connections,
+/// which could take the port before its component starts.
 ///
 /// # Errors
 /// Returns an error if no port is free.
 pub fn listen_anywhere() -> anyhow::Result<TcpListener> {
-    let below = (0..100).find_map(|_| TcpListener::bind(("127.0.0.1", rand::random_range(10_000_u16..32_768))).ok());
-    below.map_or_else(|| TcpListener::bind("127.0.0.1:0").context("no free port on 127.0.0.1"), Ok)
+    let below = (0..100).find_map(|_| {
+        TcpListener::bind(("127.0.0.1", rand::random_range(10_000_u16..32_768))).ok()
+    });
+    below.map_or_else(
+        || TcpListener::bind("127.0.0.1:0").context("no free port on 127.0.0.1"),
+        Ok,
+    )
 }
 
 /// Writes a file that only its owner may read.
@@ -90,7 +102,12 @@ pub fn listen_anywhere() -> anyhow::Result<TcpListener> {
 /// Returns an error if the file cannot be written.
 pub fn write_secret(path: &Path, text: &str) -> anyhow::Result<()> {
     use std::io::Write as _;
-    let mut file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    let mut file = std::fs::OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(path)?;
     file.write_all(text.as_bytes())?;
     Ok(())
 }
@@ -111,7 +128,10 @@ pub async fn wait_for_leader(operator: &CoordinatorClient) -> anyhow::Result<()>
         match operator.status().await {
             Ok(status) if status.leader.is_some() => return Ok(()),
             other if tokio::time::Instant::now() > until => {
-                anyhow::bail!("the coordinator has no leader after {} s ({other:?}); see its logs", ELECTION_TIMEOUT.as_secs())
+                anyhow::bail!(
+                    "the coordinator has no leader after {} s ({other:?}); see its logs",
+                    ELECTION_TIMEOUT.as_secs()
+                )
             }
             _ => tokio::time::sleep(Duration::from_millis(100)).await,
         }

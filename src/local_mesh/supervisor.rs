@@ -33,7 +33,8 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Creates a supervisor. `folder` must contain `picket.yaml` and the directories `data`, `logs` and `pids`.
+    /// Creates a supervisor. `folder` must contain `picket.yaml` and the directories `data`, `logs`
+    /// and `pids`.
     ///
     /// # Errors
     /// Returns an error if this binary cannot be found.
@@ -44,7 +45,13 @@ impl Supervisor {
     /// Same as [`Self::new`], but another program runs the roles.
     #[must_use]
     pub fn with_program(program: PathBuf, folder: &Path, clock: (&'static str, String)) -> Self {
-        Self { folder: folder.to_owned(), clock, program, bus: None, parts: Vec::new() }
+        Self {
+            folder: folder.to_owned(),
+            clock,
+            program,
+            bus: None,
+            parts: Vec::new(),
+        }
     }
 
     fn log_file(&self, part: &str) -> PathBuf {
@@ -56,7 +63,11 @@ impl Supervisor {
     /// # Errors
     /// Returns an error if nats-server is not installed or does not come up.
     pub fn start_bus(&mut self, url: &str) -> anyhow::Result<()> {
-        let port = url.rsplit(':').next().and_then(|p| p.parse().ok()).with_context(|| format!("mesh.nats_url: `{url}` has no port"))?;
+        let port = url
+            .rsplit(':')
+            .next()
+            .and_then(|p| p.parse().ok())
+            .with_context(|| format!("mesh.nats_url: `{url}` has no port"))?;
         let bus = server::spawn(&self.folder.join("data").join("nats"), port)?;
         self.write_pid_file("nats-server", bus.pid())?;
         self.bus = Some(bus);
@@ -75,17 +86,31 @@ impl Supervisor {
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
-    pub fn start_program(&mut self, program: PathBuf, name: &str, args: &[&str]) -> anyhow::Result<()> {
+    pub fn start_program(
+        &mut self,
+        program: PathBuf,
+        name: &str,
+        args: &[&str],
+    ) -> anyhow::Result<()> {
         let args: Vec<String> = args.iter().map(ToString::to_string).collect();
         let child = self.spawn(&program, name, &args)?;
-        self.parts.push(Process { name: name.to_owned(), program, args, child, restarts: 0 });
+        self.parts.push(Process {
+            name: name.to_owned(),
+            program,
+            args,
+            child,
+            restarts: 0,
+        });
         Ok(())
     }
 
     fn spawn(&self, program: &Path, name: &str, args: &[String]) -> anyhow::Result<Child> {
         let path = self.log_file(name);
-        let log =
-            File::options().create(true).append(true).open(&path).with_context(|| format!("{}: cannot be written", path.display()))?;
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(&path)
+            .with_context(|| format!("{}: cannot be written", path.display()))?;
         let child = Command::new(program)
             .args(args)
             .arg("--config")
@@ -107,7 +132,8 @@ impl Supervisor {
     /// Tests use the PID files to kill components.
     fn write_pid_file(&self, name: &str, pid: u32) -> anyhow::Result<()> {
         let path = self.folder.join("pids").join(name);
-        std::fs::write(&path, pid.to_string()).with_context(|| format!("{}: cannot be written", path.display()))
+        std::fs::write(&path, pid.to_string())
+            .with_context(|| format!("{}: cannot be written", path.display()))
     }
 
     /// Restarts every process that has exited.
@@ -125,12 +151,22 @@ impl Supervisor {
             self.bus = Some(bus);
         }
         for index in 0..self.parts.len() {
-            let Some(status) = self.parts[index].child.try_wait()? else { continue };
+            let Some(status) = self.parts[index].child.try_wait()? else {
+                continue;
+            };
             let part = &mut self.parts[index];
             part.restarts += 1;
-            let (name, program, args, restarts) = (part.name.clone(), part.program.clone(), part.args.clone(), part.restarts);
+            let (name, program, args, restarts) = (
+                part.name.clone(),
+                part.program.clone(),
+                part.args.clone(),
+                part.restarts,
+            );
             if restarts > RESTARTS_MAX {
-                bail!("{name} exited {restarts} times, last with {status}; see {}", self.log_file(&name).display());
+                bail!(
+                    "{name} exited {restarts} times, last with {status}; see {}",
+                    self.log_file(&name).display()
+                );
             }
             tracing::warn!(name, %status, "component exited; restarting it");
             self.parts[index].child = self.spawn(&program, &name, &args)?;
@@ -145,7 +181,10 @@ impl Supervisor {
         }
         let until = tokio::time::Instant::now() + SHUTDOWN_TIMEOUT;
         for part in self.parts.iter_mut().rev() {
-            if tokio::time::timeout_at(until, part.child.wait()).await.is_err() {
+            if tokio::time::timeout_at(until, part.child.wait())
+                .await
+                .is_err()
+            {
                 _ = part.child.kill().await;
             }
         }
@@ -158,9 +197,16 @@ impl Supervisor {
 impl Drop for Supervisor {
     /// Waits for the processes to exit, because killing one could orphan its children.
     fn drop(&mut self) {
-        self.parts.iter_mut().for_each(|part| drop(part.child.stdin.take()));
+        self.parts
+            .iter_mut()
+            .for_each(|part| drop(part.child.stdin.take()));
         let until = Instant::now() + SHUTDOWN_TIMEOUT;
-        while Instant::now() < until && self.parts.iter_mut().any(|part| matches!(part.child.try_wait(), Ok(None))) {
+        while Instant::now() < until
+            && self
+                .parts
+                .iter_mut()
+                .any(|part| matches!(part.child.try_wait(), Ok(None)))
+        {
             std::thread::sleep(Duration::from_millis(20));
         }
     }

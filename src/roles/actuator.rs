@@ -37,7 +37,8 @@ pub fn audit_file(cluster: &str) -> String {
 }
 
 /// The ports of a cluster's actuator.
-pub type Ports = ActuatorPorts<Counted<CoordinatorClient>, ClusterExecutor, SqliteAuditLog, FileJournal>;
+pub type Ports =
+    ActuatorPorts<Counted<CoordinatorClient>, ClusterExecutor, SqliteAuditLog, FileJournal>;
 
 /// Runs the actuator until it should exit.
 ///
@@ -79,7 +80,13 @@ pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Jo
         journal: FileJournal::open(wiring.data(&format!("actuator-{cluster}"))?)?,
     });
     let mut actuator = Actuator::new(settings, ports, outer_lock::from_config(&wiring.config)?);
-    let reporter = WithWriteAccess::new(parts::reporter(wiring, Part::Actuator { cluster: cluster.into() }, None));
+    let reporter = WithWriteAccess::new(parts::reporter(
+        wiring,
+        Part::Actuator {
+            cluster: cluster.into(),
+        },
+        None,
+    ));
     let credentials = executor(known)?;
     tracing::info!(cluster, "actuator is up");
     tokio::select! {

@@ -66,15 +66,23 @@ pub fn load_retriever() -> anyhow::Result<Retriever> {
 /// Returns an error if the model is missing.
 pub fn embedder() -> anyhow::Result<Arc<CachedEmbedder<MiniLm>>> {
     let folder = model::locate()?;
-    let vectors = folder.parent().unwrap_or(&folder).join("vectors-all-MiniLM-L6-v2");
-    Ok(Arc::new(CachedEmbedder::new(MiniLm::load(&folder)?, vectors)))
+    let vectors = folder
+        .parent()
+        .unwrap_or(&folder)
+        .join("vectors-all-MiniLM-L6-v2");
+    Ok(Arc::new(CachedEmbedder::new(
+        MiniLm::load(&folder)?,
+        vectors,
+    )))
 }
 
-/// Same as [`load_retriever`], but searches by words only if no model is installed. If a model is configured
-/// and cannot be loaded, that is an error.
+/// Same as [`load_retriever`], but searches by words only if no model is installed. If a model is
+/// configured and cannot be loaded, that is an error.
 pub fn load_retriever_with_fallback() -> anyhow::Result<Retriever> {
     match model::locate() {
-        Err(missing @ PortError::NotFound { .. }) if std::env::var_os(model::DIR_VARIABLE).is_none() => {
+        Err(missing @ PortError::NotFound { .. })
+            if std::env::var_os(model::DIR_VARIABLE).is_none() =>
+        {
             tracing::warn!("runbook search uses keywords only: {missing}");
             Ok(Retriever::new(shipped(), None)?)
         }
@@ -82,14 +90,15 @@ pub fn load_retriever_with_fallback() -> anyhow::Result<Retriever> {
     }
 }
 
-/// Same as [`load_retriever_with_fallback`]. If `directory` is not empty, the cross-encoder in it reorders the
-/// best passages.
+/// Same as [`load_retriever_with_fallback`]. If `directory` is not empty, the cross-encoder in it
+/// reorders the best passages.
 fn load_retriever_with_reranker(directory: &str) -> anyhow::Result<Retriever> {
     let retriever = load_retriever_with_fallback()?;
     if directory.is_empty() {
         return Ok(retriever);
     }
-    let scorer = CrossEncoder::load(Path::new(directory)).context("diagnostics.rag.cross_encoder")?;
+    let scorer =
+        CrossEncoder::load(Path::new(directory)).context("diagnostics.rag.cross_encoder")?;
     Ok(retriever.reranked_by(Arc::new(scorer)))
 }
 
@@ -127,15 +136,29 @@ pub fn engine_settings(wiring: &Wiring) -> Settings {
 
 /// Keeps the rules for early checks up to date. If they are out of date, the agent only sends a
 /// proposal that the coordinator then refuses.
-async fn refresh_rules(early: EarlyRules<EarlyPolicy>, coordinator: CoordinatorClient, kind: AgentKind) {
+async fn refresh_rules(
+    early: EarlyRules<EarlyPolicy>,
+    coordinator: CoordinatorClient,
+    kind: AgentKind,
+) {
     let mut known: Option<Policy> = None;
     loop {
         if let Ok(status) = coordinator.status().await {
-            if known.as_ref().is_none_or(|policy| policy.version != status.policy_version) {
+            if known
+                .as_ref()
+                .is_none_or(|policy| policy.version != status.policy_version)
+            {
                 known = coordinator.policy().await.ok().or(known);
             }
             if let Some(policy) = &known {
-                early.update(kind, policy, status.phases.get(&kind).map_or(Phase::Observe, |phase| phase.state.phase));
+                early.update(
+                    kind,
+                    policy,
+                    status
+                        .phases
+                        .get(&kind)
+                        .map_or(Phase::Observe, |phase| phase.state.phase),
+                );
             }
         }
         tokio::time::sleep(RULES_EVERY).await;
@@ -148,16 +171,22 @@ async fn refresh_rules(early: EarlyRules<EarlyPolicy>, coordinator: CoordinatorC
 /// Returns an error if they cannot start.
 pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::Result<()> {
     // An error in the settings of the models should appear before the slow steps.
-    let panels = kinds.iter().map(|_| model_panel(wiring)).collect::<anyhow::Result<Vec<_>>>()?;
+    let panels = kinds
+        .iter()
+        .map(|_| model_panel(wiring))
+        .collect::<anyhow::Result<Vec<_>>>()?;
     let cross_encoder = wiring.config.diagnostics.rag.cross_encoder.clone();
-    let retriever = tokio::task::spawn_blocking(move || load_retriever_with_reranker(&cross_encoder)).await??;
+    let retriever =
+        tokio::task::spawn_blocking(move || load_retriever_with_reranker(&cross_encoder)).await??;
     let bus = wiring.bus().await?;
     let team_runbooks = StoredLibrary::new(bus.clone(), team_library::DIAGNOSIS_TIMEOUT);
     let retriever = Arc::new(retriever.with_team(Arc::new(team_runbooks)));
     let (mut members, mut rule_updates) = (Vec::new(), Vec::new());
     for (&kind, panel) in kinds.iter().zip(panels) {
         let evidence = EvidenceEngine::new(retriever.clone(), engine_settings(wiring));
-        let policy = EarlyRules::new(EarlyPolicy { rules: wiring.config.limit_rules() });
+        let policy = EarlyRules::new(EarlyPolicy {
+            rules: wiring.config.limit_rules(),
+        });
         let coordinator = wiring.coordinator(&Principal::Agent(kind))?;
         rule_updates.push(refresh_rules(policy.clone(), coordinator.clone(), kind));
         let ports = AgentPorts {
@@ -173,17 +202,30 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     // An agent that reads recorded telemetry does not replace the one that watches the clusters, so
     // it sends no reports.
     let live_kinds = if replay { &[] } else { kinds };
-    let reporters: Vec<_> = live_kinds.iter().map(|&kind| parts::reporter(wiring, Part::Agent { kind }, Some(bus.clone()))).collect();
+    let reporters: Vec<_> = live_kinds
+        .iter()
+        .map(|&kind| parts::reporter(wiring, Part::Agent { kind }, Some(bus.clone())))
+        .collect();
     // Each process uses a new name, so that it reads the stream from the oldest message and learns
     // the baselines again.
     let nonce = rand::random::<u16>();
-    let mut agents = AgentGroup::new(members, settings(wiring, &format!("{nonce:04x}"), replay), u64::from(nonce));
+    let mut agents = AgentGroup::new(
+        members,
+        settings(wiring, &format!("{nonce:04x}"), replay),
+        u64::from(nonce),
+    );
     // All agents read the same telemetry, so only one counts unattributed signals.
-    let mut unattributed = live_kinds.contains(&AgentKind::Sre).then(|| Publisher::new(wiring.cluster_names()));
+    let mut unattributed = live_kinds
+        .contains(&AgentKind::Sre)
+        .then(|| Publisher::new(wiring.cluster_names()));
     let step = async || {
         agents.step(wiring.clock.now()).await?;
         match &mut unattributed {
-            Some(publisher) => publisher.publish(&bus, agents.unattributed(), wiring.clock.now()).await,
+            Some(publisher) => {
+                publisher
+                    .publish(&bus, agents.unattributed(), wiring.clock.now())
+                    .await
+            }
             None => Ok(()),
         }
     };
@@ -197,7 +239,8 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
 fn model_panel(wiring: &Wiring) -> anyhow::Result<Panel<HttpModel>> {
     // Calls to models take real time, so convert the interval.
     let interval_ms = (wiring.config.mesh.look_interval.ms() as f64 / wiring.clock.speed()) as u64;
-    let mut panel = crate::models::panel(&wiring.config, interval_ms, |name| std::env::var(name).ok())?;
+    let mut panel =
+        crate::models::panel(&wiring.config, interval_ms, |name| std::env::var(name).ok())?;
     if !panel.models.is_empty() {
         panel.compressor = crate::models::compressor(&wiring.config)?;
     }

@@ -18,7 +18,8 @@ use picket_otlp::service_of_alert;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a component may be silent or failing before chat reports it. This is longer than a restart takes.
+/// How long a component may be silent or failing before chat reports it. This is longer than a
+/// restart takes.
 const FAILURE_GRACE_PERIOD: Duration = Duration::from_secs(90);
 
 /// The chat channels, with a coordinator client for each person who may decide in them.
@@ -34,39 +35,71 @@ pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<Chat>> {
     if settings.is_off() {
         return Ok(None);
     }
-    let clocks = Clocks { run: wiring.now(), wall: wall_clock() };
-    let chat = ChatOps::start(&settings, &wiring.data("chatops")?, approvers(wiring, &settings)?, clocks).await?;
+    let clocks = Clocks {
+        run: wiring.now(),
+        wall: wall_clock(),
+    };
+    let chat = ChatOps::start(
+        &settings,
+        &wiring.data("chatops")?,
+        approvers(wiring, &settings)?,
+        clocks,
+    )
+    .await?;
     if let Some(address) = chat.address() {
         tracing::info!(%address, "listening for chat button presses");
     }
     Ok(Some(chat))
 }
 
-/// Connects chat to the bus. Chat then reports failed components and broken workloads, answers alerts, and publishes its own state.
+/// Connects chat to the bus. Chat then reports failed components and broken workloads, answers
+/// alerts, and publishes its own state.
 ///
 /// # Errors
 /// Returns an error if the dashboard's certificate cannot be read.
-pub fn connect_to_bus(wiring: &Wiring, chat: Chat, parts: PartsView, bus: JetStreamBus) -> anyhow::Result<Chat> {
+pub fn connect_to_bus(
+    wiring: &Wiring,
+    chat: Chat,
+    parts: PartsView,
+    bus: JetStreamBus,
+) -> anyhow::Result<Chat> {
     let reporter = parts::reporter(wiring, Part::Chat, Some(bus.clone()));
     let identity = Identity::read(wiring.pki(), &Principal::Dashboard)?;
     let answering = AnswerContext {
         bus: bus.clone(),
         service_of: Arc::new(service_of_alert),
-        signer_of: Arc::new(move |statement, signature| identity.signer_of(statement, signature).map_err(|error| error.to_string())),
+        signer_of: Arc::new(move |statement, signature| {
+            identity
+                .signer_of(statement, signature)
+                .map_err(|error| error.to_string())
+        }),
         pace: Pace::default(),
     };
-    let chat = chat.with_parts(parts, FAILURE_GRACE_PERIOD).with_problems(pages::listen(bus)).reporting(Arc::new(reporter));
+    let chat = chat
+        .with_parts(parts, FAILURE_GRACE_PERIOD)
+        .with_problems(pages::listen(bus))
+        .reporting(Arc::new(reporter));
     Ok(chat.answering(answering))
 }
 
-fn approvers(wiring: &Wiring, settings: &ChatOpsSettings) -> anyhow::Result<PerPerson<CoordinatorClient>> {
+fn approvers(
+    wiring: &Wiring,
+    settings: &ChatOpsSettings,
+) -> anyhow::Result<PerPerson<CoordinatorClient>> {
     let names = settings.slack.directory().approvers();
     let client = |name: PersonName| {
         let human = Principal::Human(name.as_str().to_owned());
-        let client = wiring.coordinator(&human).context("chatops: every chat approver needs a certificate on this machine")?;
+        let client = wiring
+            .coordinator(&human)
+            .context("chatops: every chat approver needs a certificate on this machine")?;
         anyhow::Ok((name.as_str().to_owned(), client))
     };
-    Ok(PerPerson::new(names.into_iter().map(client).collect::<Result<Vec<_>, _>>()?))
+    Ok(PerPerson::new(
+        names
+            .into_iter()
+            .map(client)
+            .collect::<Result<Vec<_>, _>>()?,
+    ))
 }
 
 /// Follows the ledger until the process should exit.
@@ -75,5 +108,10 @@ fn approvers(wiring: &Wiring, settings: &ChatOpsSettings) -> anyhow::Result<PerP
 /// Returns an error if a channel fails permanently.
 pub async fn run(wiring: &Wiring, chat: Option<Chat>) -> anyhow::Result<()> {
     let Some(chat) = chat else { return Ok(()) };
-    Ok(chat.run(wiring.coordinator(&Principal::Dashboard)?, super::shutdown_signal()).await?)
+    Ok(chat
+        .run(
+            wiring.coordinator(&Principal::Dashboard)?,
+            super::shutdown_signal(),
+        )
+        .await?)
 }

@@ -18,7 +18,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Returns the cap that `current_phase` sets for all agents.
 fn site_cap(config: &Config) -> Option<PhaseCap> {
     let at_most = config.orchestration.phased_rollout.current_phase?;
-    (at_most < Phase::Autonomous).then_some(PhaseCap { agent: None, kind: None, cluster: None, namespace: None, at_most })
+    (at_most < Phase::Autonomous).then_some(PhaseCap {
+        agent: None,
+        kind: None,
+        cluster: None,
+        namespace: None,
+        at_most,
+    })
 }
 
 /// Returns the settings of the state machine from the configuration.
@@ -28,8 +34,16 @@ pub fn settings(config: &Config, demonstration: bool) -> Settings {
     Settings {
         limits: config.limit_rules(),
         gate: config.gate_rule(),
-        approval_severities: config.orchestration.chatops.approval_required_for_severity.clone(),
-        two_person_severities: config.orchestration.chatops.two_persons_for_severity.clone(),
+        approval_severities: config
+            .orchestration
+            .chatops
+            .approval_required_for_severity
+            .clone(),
+        two_person_severities: config
+            .orchestration
+            .chatops
+            .two_persons_for_severity
+            .clone(),
         caps: site_cap(config).into_iter().collect(),
         demonstration,
         // New actions on the same target wait for the grade, but other actions in the namespace
@@ -78,14 +92,26 @@ async fn measure_work(node: &NodeHandle) {
 ///
 /// # Errors
 /// Returns an error if the node cannot start, or if Raft stops by itself.
-pub async fn run(wiring: &Wiring, id: u64, join: bool, compressed_day_s: Option<f64>) -> anyhow::Result<()> {
+pub async fn run(
+    wiring: &Wiring,
+    id: u64,
+    join: bool,
+    compressed_day_s: Option<f64>,
+) -> anyhow::Result<()> {
     let peers = wiring.config.mesh.coordinators.clone();
-    let listen = peers.get(&id).with_context(|| format!("mesh.coordinators has no node {id}"))?.clone();
-    let ca = picket_files::read_text(wiring.pki().join("ca.pem")).with_context(|| format!("{}: no ca.pem", wiring.pki().display()))?;
+    let listen = peers
+        .get(&id)
+        .with_context(|| format!("mesh.coordinators has no node {id}"))?
+        .clone();
+    let ca = picket_files::read_text(wiring.pki().join("ca.pem"))
+        .with_context(|| format!("{}: no ca.pem", wiring.pki().display()))?;
     let demonstration = pki::is_demonstration(&ca)?;
     let mut settings = settings(&wiring.config, demonstration);
     if let Some(day_s) = compressed_day_s {
-        anyhow::ensure!(demonstration && day_s >= 1.0, "--compressed-day-s requires the demonstration CA and must be at least 1");
+        anyhow::ensure!(
+            demonstration && day_s >= 1.0,
+            "--compressed-day-s requires the demonstration CA and must be at least 1"
+        );
         compress_days(&mut settings, day_s);
     }
     let bootstrap = !join && peers.keys().next() == Some(&id);
@@ -131,7 +157,11 @@ mod tests {
             let config: Config = serde_saphyr::from_str(&with(phase)).unwrap();
             let settings = settings(&config, false);
             assert!(settings.validate().is_ok());
-            assert_eq!(State::new(settings).policy().highest_phase(AgentKind::Sre), highest, "`{phase}`");
+            assert_eq!(
+                State::new(settings).policy().highest_phase(AgentKind::Sre),
+                highest,
+                "`{phase}`"
+            );
         }
     }
 }

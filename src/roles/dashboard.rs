@@ -1,4 +1,5 @@
-//! `picket dashboard`: serves the dashboard, submits approvals and STOP in a person's name, and runs the store.
+//! `picket dashboard`: serves the dashboard, submits approvals and STOP in a person's name, and
+//! runs the store.
 
 use super::{chat, store};
 use crate::parts;
@@ -18,7 +19,9 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     let listen = &wiring.config.mesh.dashboard_listen;
     let human = Principal::Human(person.to_owned());
     let config = DashboardConfig {
-        listen: listen.parse().with_context(|| format!("mesh.dashboard_listen: `{listen}` is not host:port"))?,
+        listen: listen
+            .parse()
+            .with_context(|| format!("mesh.dashboard_listen: `{listen}` is not host:port"))?,
         hosts: wiring.config.mesh.dashboard_hosts.clone(),
         person: human.to_string(),
         gate: wiring.config.gate_rule(),
@@ -34,10 +37,25 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     let bus = wiring.bus().await?;
     let health = parts::listen(wiring, bus.clone(), reader.clone());
     let (store_bus, ledger) = (bus.clone(), reader.clone());
-    let chat = chat.map(|chat| chat::connect_to_bus(wiring, chat, health.clone(), bus.clone())).transpose()?;
-    let dashboard = dashboard.with_parts(health, Arc::new(parts::reporter(wiring, Part::Dashboard, Some(bus.clone()))));
-    let page = dashboard.run(Arc::new(reader), human, Arc::new(bus), wiring.now(), super::shutdown_signal());
-    let (page, chat, ()) = tokio::join!(page, chat::run(wiring, chat), store::run(wiring, place, identity, &store_bus, &ledger));
+    let chat = chat
+        .map(|chat| chat::connect_to_bus(wiring, chat, health.clone(), bus.clone()))
+        .transpose()?;
+    let dashboard = dashboard.with_parts(
+        health,
+        Arc::new(parts::reporter(wiring, Part::Dashboard, Some(bus.clone()))),
+    );
+    let page = dashboard.run(
+        Arc::new(reader),
+        human,
+        Arc::new(bus),
+        wiring.now(),
+        super::shutdown_signal(),
+    );
+    let (page, chat, ()) = tokio::join!(
+        page,
+        chat::run(wiring, chat),
+        store::run(wiring, place, identity, &store_bus, &ledger)
+    );
     page?;
     chat
 }

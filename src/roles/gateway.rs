@@ -26,19 +26,34 @@ pub const REPLAY_TOKEN_SUFFIX: &str = ".replay";
 /// Options of `picket gateway`.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct GatewayOptions {
-    /// PEM file with the TLS certificate chain. If set, both listeners require TLS. Create one with `picket pki gateway-tls`.
-    #[arg(long, value_name = "FILE", env = "PICKET_GATEWAY_TLS_CERT", requires = "tls_key")]
+    /// PEM file with the TLS certificate chain. If set, both listeners require TLS. Create one with
+    /// `picket pki gateway-tls`.
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "PICKET_GATEWAY_TLS_CERT",
+        requires = "tls_key"
+    )]
     pub tls_cert: Option<PathBuf>,
     /// PEM file with the TLS private key. The certificate and key are reloaded when they change.
-    #[arg(long, value_name = "FILE", env = "PICKET_GATEWAY_TLS_KEY", requires = "tls_cert")]
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "PICKET_GATEWAY_TLS_KEY",
+        requires = "tls_cert"
+    )]
     pub tls_key: Option<PathBuf>,
 }
 
 impl GatewayOptions {
     fn certificate(&self) -> anyhow::Result<Option<Arc<ServerCertificate>>> {
         let files = self.tls_cert.as_ref().zip(self.tls_key.as_ref());
-        let certificate = files.map(|(certificate, key)| ServerCertificate::open(certificate, key)).transpose();
-        Ok(certificate.context("--tls-cert and --tls-key")?.map(Arc::new))
+        let certificate = files
+            .map(|(certificate, key)| ServerCertificate::open(certificate, key))
+            .transpose();
+        Ok(certificate
+            .context("--tls-cert and --tls-key")?
+            .map(Arc::new))
     }
 }
 
@@ -50,14 +65,23 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
     let mesh = &wiring.config.mesh;
     let mut token_files = Vec::new();
     for cluster in &mesh.clusters {
-        let grant = |replay| TokenGrant { cluster: cluster.name.as_str().into(), replay };
-        token_files.push((Arc::new(TokenFile::open(&cluster.ingest_token_file)?), grant(false)));
+        let grant = |replay| TokenGrant {
+            cluster: cluster.name.as_str().into(),
+            replay,
+        };
+        token_files.push((
+            Arc::new(TokenFile::open(&cluster.ingest_token_file)?),
+            grant(false),
+        ));
         let replay_file = format!("{}{REPLAY_TOKEN_SUFFIX}", cluster.ingest_token_file);
         if std::path::Path::new(&replay_file).exists() {
             token_files.push((Arc::new(TokenFile::open(&replay_file)?), grant(true)));
         }
     }
-    let listen = |key: &str, text: &str| text.parse().with_context(|| format!("mesh.{key}: `{text}` is not host:port"));
+    let listen = |key: &str, text: &str| {
+        text.parse()
+            .with_context(|| format!("mesh.{key}: `{text}` is not host:port"))
+    };
     let config = GatewayConfig {
         grpc_listen: listen("otlp_grpc_listen", &mesh.otlp_grpc_listen)?,
         http_listen: listen("otlp_http_listen", &mesh.otlp_http_listen)?,
@@ -71,10 +95,17 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
     let bus = wiring.bus().await?;
     let reporter = parts::reporter(wiring, Part::Gateway, Some(bus.clone()));
     let ingestor = BusIngestor::new(Arc::new(bus), wiring.config.gateway.buffer_batches_max);
-    let reported = Arc::new(ReportingIngestor { ingestor, reporter, requests: AtomicU64::new(0) });
+    let reported = Arc::new(ReportingIngestor {
+        ingestor,
+        reporter,
+        requests: AtomicU64::new(0),
+    });
     let gateway = serve(config, Arc::clone(&reported)).await?;
     if wiring.config.observability.ebpf_probe_depth == Some(ProbeDepth::NetworkFlow) {
-        tracing::info!("observability.ebpf_probe_depth: Picket has no eBPF probe; send the network flows of OBI or Beyla to this gateway");
+        tracing::info!(
+            "observability.ebpf_probe_depth: Picket has no eBPF probe; send the network flows of \
+             OBI or Beyla to this gateway"
+        );
     }
     tracing::info!(grpc = %gateway.grpc_addr, http = %gateway.http_addr, tls = options.tls_cert.is_some(), "gateway is up");
     tokio::select! {
@@ -117,8 +148,10 @@ impl<I, R: WorkReporter> ReportingIngestor<I, R> {
     fn report_health(&self, before: u64, is_serving: bool) -> u64 {
         let requests = self.requests.load(Ordering::Relaxed);
         if !is_serving {
-            self.reporter
-                .record_step(Err(&PortError::Unavailable { what: "a listener of the gateway".into(), why: "it has ended".into() }));
+            self.reporter.record_step(Err(&PortError::Unavailable {
+                what: "a listener of the gateway".into(),
+                why: "it has ended".into(),
+            }));
         } else if requests == before {
             self.reporter.record_step(Ok(()));
         }
@@ -145,18 +178,28 @@ mod tests {
 
     impl TelemetryIngestor for Full {
         async fn ingest(&self, _: Vec<SignalBatch>) -> PortResult<()> {
-            Err(PortError::Full { what: "the bus".into(), retry_after_ms: 1 })
+            Err(PortError::Full {
+                what: "the bus".into(),
+                retry_after_ms: 1,
+            })
         }
     }
 
     #[tokio::test]
     async fn idle_is_healthy_and_failed_publish_is_not() {
-        let gateway = ReportingIngestor { ingestor: Full, reporter: RecordingReporter::default(), requests: AtomicU64::new(0) };
+        let gateway = ReportingIngestor {
+            ingestor: Full,
+            reporter: RecordingReporter::default(),
+            requests: AtomicU64::new(0),
+        };
         let before = gateway.report_health(0, true);
         assert!(gateway.ingest(Vec::new()).await.is_err());
         let before = gateway.report_health(before, true);
         gateway.report_health(before, true);
         gateway.report_health(before, false);
-        assert_eq!(*gateway.reporter.0.lock().unwrap(), [true, false, true, false]);
+        assert_eq!(
+            *gateway.reporter.0.lock().unwrap(),
+            [true, false, true, false]
+        );
     }
 }

@@ -23,13 +23,14 @@ pub const SUPERVISED_VARIABLE: &str = "PICKET_SUPERVISED";
 
 /// Completes when the process should exit: on SIGINT or SIGTERM, or when its supervisor is gone.
 pub async fn shutdown_signal() {
-    let mut terminate = match tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {
-        Ok(signal) => signal,
-        Err(error) => {
-            tracing::error!(%error, "cannot listen for SIGTERM");
-            return std::future::pending().await;
-        }
-    };
+    let mut terminate =
+        match tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {
+            Ok(signal) => signal,
+            Err(error) => {
+                tracing::error!(%error, "cannot listen for SIGTERM");
+                return std::future::pending().await;
+            }
+        };
     let supervisor_gone = async {
         if std::env::var_os(SUPERVISED_VARIABLE).is_none() {
             return std::future::pending().await;
@@ -46,7 +47,11 @@ pub async fn shutdown_signal() {
 }
 
 /// Runs steps until the process should exit, and reports the result of each.
-pub async fn drive(every_ms: u64, reporter: &dyn WorkReporter, mut step: impl AsyncFnMut() -> Result<(), PortError>) {
+pub async fn drive(
+    every_ms: u64,
+    reporter: &dyn WorkReporter,
+    mut step: impl AsyncFnMut() -> Result<(), PortError>,
+) {
     let mut backoff = RetryState::new(every_ms);
     let end = shutdown_signal();
     tokio::pin!(end);
@@ -80,7 +85,10 @@ const PAUSE_MAX_MS: u64 = 5_000;
 
 impl RetryState {
     const fn new(every_ms: u64) -> Self {
-        Self { every: Duration::from_millis(every_ms), failures: 0 }
+        Self {
+            every: Duration::from_millis(every_ms),
+            failures: 0,
+        }
     }
 
     /// Returns the pause after a step. Logs only the first of several consecutive failures.
@@ -98,7 +106,10 @@ impl RetryState {
                     tracing::warn!(%error, "step failed; trying again");
                 }
                 self.failures = (self.failures + 1).min(16);
-                let backoff = Backoff { first_ms: 2 * self.every.as_millis() as u64, max_ms: PAUSE_MAX_MS };
+                let backoff = Backoff {
+                    first_ms: 2 * self.every.as_millis() as u64,
+                    max_ms: PAUSE_MAX_MS,
+                };
                 backoff.delay(self.failures, rand::random())
             }
         }

@@ -34,7 +34,13 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     };
     let coordinator = Counted(wiring.coordinator(&Principal::Observer(cluster.into()))?);
     let bus = wiring.bus().await?;
-    let reporter = parts::reporter(wiring, Part::Observer { cluster: cluster.into() }, Some(bus.clone()));
+    let reporter = parts::reporter(
+        wiring,
+        Part::Observer {
+            cluster: cluster.into(),
+        },
+        Some(bus.clone()),
+    );
     let configured = wiring.cluster(cluster)?;
     let reader = ObserverReader::new(wiring, configured).await?;
     // Use a separate task, so that a slow Prometheus cannot delay the observer.
@@ -44,13 +50,22 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
             let cluster = cluster.clone();
             async move { PrometheusConnection::new(&cluster).await }
         };
-        tokio::spawn(picket_prometheus::follow(configured.clone(), connect, sampled_by_query(), bus.clone(), wiring.clock))
+        tokio::spawn(picket_prometheus::follow(
+            configured.clone(),
+            connect,
+            sampled_by_query(),
+            bus.clone(),
+            wiring.clock,
+        ))
     });
     let pager = Counted(Pager::new(&config.mesh.page_url));
     let paging = tokio::spawn(pages::send(bus.clone(), cluster.into(), pager));
     let mut observer = Observer::new(settings, bus, coordinator, reader);
     tracing::info!(cluster, "observer is up");
-    super::drive(STEP_MS, &reporter, async || observer.step(wiring.clock.now()).await).await;
+    super::drive(STEP_MS, &reporter, async || {
+        observer.step(wiring.clock.now()).await
+    })
+    .await;
     paging.abort();
     if let Some(metrics) = metrics {
         metrics.abort();

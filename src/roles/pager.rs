@@ -18,7 +18,10 @@ impl Pager {
     /// Creates a pager. With an empty `url`, pages only go to the log.
     #[must_use]
     pub fn new(url: &str) -> Self {
-        Self { url: (!url.is_empty()).then(|| url.to_owned()), http: reqwest::Client::new() }
+        Self {
+            url: (!url.is_empty()).then(|| url.to_owned()),
+            http: reqwest::Client::new(),
+        }
     }
 }
 
@@ -26,8 +29,17 @@ impl Notifier for Pager {
     async fn notify(&self, key: &str, text: &str) -> PortResult<()> {
         tracing::warn!(key, text, "page");
         let Some(url) = &self.url else { return Ok(()) };
-        let unavailable = |why: String| PortError::Unavailable { what: format!("the pager at {url}"), why };
-        let answer = self.http.post(url).timeout(TIMEOUT).json(&serde_json::json!({ "key": key, "text": text })).send().await;
+        let unavailable = |why: String| PortError::Unavailable {
+            what: format!("the pager at {url}"),
+            why,
+        };
+        let answer = self
+            .http
+            .post(url)
+            .timeout(TIMEOUT)
+            .json(&serde_json::json!({ "key": key, "text": text }))
+            .send()
+            .await;
         match answer {
             Ok(answer) if answer.status().is_success() => Ok(()),
             Ok(answer) => Err(unavailable(answer.status().to_string())),

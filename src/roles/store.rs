@@ -1,5 +1,5 @@
-//! Runs the [store](docs/store.md). The dashboard process owns the store, because every mesh has exactly one dashboard, which already
-//! reads the ledger and the bus.
+//! Runs the [store](docs/store.md). The dashboard process owns the store, because every mesh has
+//! exactly one dashboard, which already reads the ledger and the bus.
 
 use crate::wiring::Wiring;
 use anyhow::Context as _;
@@ -8,7 +8,10 @@ use picket_coordinator::tls::Identity;
 use picket_core::config::VectorDb;
 use picket_core::ports::Coordinator;
 use picket_nats::{IncomingQuestion, JetStreamBus};
-use picket_store::{Answer, AnyStore, Follower, Journal, PostgresSettings, Question, Retention, SUBJECT, StoreLocation, StoreOwner};
+use picket_store::{
+    Answer, AnyStore, Follower, Journal, PostgresSettings, Question, Retention, SUBJECT,
+    StoreLocation, StoreOwner,
+};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,19 +40,38 @@ pub fn place(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
         VectorDb::Memory => server,
     };
     if !settings.url.is_empty() {
-        let password = Some(&settings.password_file).filter(|file| !file.is_empty()).map(|file| crate::wiring::secret(file)).transpose()?;
-        let ca_file = Some(Path::new(&settings.ca_file)).filter(|file| !file.as_os_str().is_empty());
+        let password = Some(&settings.password_file)
+            .filter(|file| !file.is_empty())
+            .map(|file| crate::wiring::secret(file))
+            .transpose()?;
+        let ca_file =
+            Some(Path::new(&settings.ca_file)).filter(|file| !file.as_os_str().is_empty());
         let server = PostgresSettings::new(&settings.url, password.as_deref(), ca_file);
-        return Ok(StoreLocation::Server(Box::new(with_vectors(server.map_err(anyhow::Error::msg).context("store.url")?))));
+        return Ok(StoreLocation::Server(Box::new(with_vectors(
+            server.map_err(anyhow::Error::msg).context("store.url")?,
+        ))));
     }
     // Records of simulated clusters must not be mixed with records of real clusters.
-    let is_simulated = wiring.config.mesh.clusters.iter().any(|cluster| cluster.simulated);
-    let Some(url) = std::env::var(DATABASE_VARIABLE).ok().filter(|url| !url.is_empty() && !is_simulated) else { return file() };
+    let is_simulated = wiring
+        .config
+        .mesh
+        .clusters
+        .iter()
+        .any(|cluster| cluster.simulated);
+    let Some(url) = std::env::var(DATABASE_VARIABLE)
+        .ok()
+        .filter(|url| !url.is_empty() && !is_simulated)
+    else {
+        return file();
+    };
     match PostgresSettings::new(&url, None, None) {
         Ok(server) => Ok(StoreLocation::Server(Box::new(with_vectors(server)))),
         Err(why) => {
             // The variable may be meant for another program.
-            tracing::warn!(why, "{DATABASE_VARIABLE} is not a usable PostgreSQL URL; using a file for the store");
+            tracing::warn!(
+                why,
+                "{DATABASE_VARIABLE} is not a usable PostgreSQL URL; using a file for the store"
+            );
             file()
         }
     }
@@ -68,19 +90,42 @@ fn folder(wiring: &Wiring) -> PathBuf {
 /// Runs the store until the process should exit. Errors of the store never stop the dashboard.
 ///
 /// `identity` checks the signatures of people who confirm runbooks.
-pub async fn run(wiring: &Wiring, place: StoreLocation, identity: Identity, bus: &JetStreamBus, ledger: &impl Coordinator) {
+pub async fn run(
+    wiring: &Wiring,
+    place: StoreLocation,
+    identity: Identity,
+    bus: &JetStreamBus,
+    ledger: &impl Coordinator,
+) {
     let settings = &wiring.config.store;
-    let retention = Retention { decisions_ms: settings.keep_decisions.ms(), incidents_ms: settings.keep_incidents.ms() };
+    let retention = Retention {
+        decisions_ms: settings.keep_decisions.ms(),
+        incidents_ms: settings.keep_incidents.ms(),
+    };
     let journal = Journal::new(folder(wiring).join("waiting.jsonl"), JOURNAL_BYTES_MAX);
     tracing::info!(%place, "the store keeps decisions, incidents and runbooks");
-    if wiring.config.diagnostics.rag.vector_db == VectorDb::Pgvector && matches!(place, StoreLocation::File(_)) {
+    if wiring.config.diagnostics.rag.vector_db == VectorDb::Pgvector
+        && matches!(place, StoreLocation::File(_))
+    {
         tracing::warn!(
-            "diagnostics.rag.vector_db is pgvector, but the store is not a PostgreSQL database: runbooks are searched without an index"
+            "diagnostics.rag.vector_db is pgvector, but the store is not a PostgreSQL database: \
+             runbooks are searched without an index"
         );
     }
-    let signer_of = move |statement: &[u8], signature: &str| identity.signer_of(statement, signature).map_err(|error| error.to_string());
+    let signer_of = move |statement: &[u8], signature: &str| {
+        identity
+            .signer_of(statement, signature)
+            .map_err(|error| error.to_string())
+    };
     let store = AnyStore::at(place.clone(), wiring.now());
-    let owner = StoreOwner::new(store, place.to_string(), retention, journal, wiring.now(), Arc::new(signer_of));
+    let owner = StoreOwner::new(
+        store,
+        place.to_string(),
+        retention,
+        journal,
+        wiring.now(),
+        Arc::new(signer_of),
+    );
     let mut follower = Follower::default();
     tokio::select! {
         () = super::drive(STEP_MS, &(), async || follower.step(ledger, bus, &owner).await) => {}
@@ -93,8 +138,12 @@ async fn answer_all(owner: &StoreOwner<AnyStore>, bus: &JetStreamBus) {
     loop {
         match bus.questions(SUBJECT).await {
             Ok(questions) => {
-                let asked = futures::stream::unfold(questions, async |mut questions| Some((questions.next().await?, questions)));
-                asked.for_each_concurrent(ANSWERS_AT_ONCE, |asked| answer(owner, asked)).await;
+                let asked = futures::stream::unfold(questions, async |mut questions| {
+                    Some((questions.next().await?, questions))
+                });
+                asked
+                    .for_each_concurrent(ANSWERS_AT_ONCE, |asked| answer(owner, asked))
+                    .await;
             }
             Err(error) => tracing::warn!(%error, "failed to subscribe to store requests"),
         }
@@ -105,7 +154,9 @@ async fn answer_all(owner: &StoreOwner<AnyStore>, bus: &JetStreamBus) {
 async fn answer(owner: &StoreOwner<AnyStore>, asked: IncomingQuestion) {
     let answer = match serde_json::from_slice::<Question>(&asked.text) {
         Ok(question) => owner.answer(&question).await,
-        Err(error) => Answer::Failed { why: format!("this release does not support the request: {error}") },
+        Err(error) => Answer::Failed {
+            why: format!("this release does not support the request: {error}"),
+        },
     };
     let text = serde_json::to_vec(&answer).expect("answers are plain data");
     if let Err(error) = asked.answer(&text).await {

@@ -18,7 +18,10 @@ pub struct WithWriteAccess<R> {
 impl<R: WorkReporter> WithWriteAccess<R> {
     /// Creates a reporter that assumes valid credentials until the first check.
     pub const fn new(reporter: R) -> Self {
-        Self { reporter, last_error: Mutex::new(None) }
+        Self {
+            reporter,
+            last_error: Mutex::new(None),
+        }
     }
 
     /// Checks the credentials regularly, while it is awaited.
@@ -32,14 +35,22 @@ impl<R: WorkReporter> WithWriteAccess<R> {
     }
 
     fn note(&self, answer: PortResult<()>) {
-        *self.last_error.lock().unwrap_or_else(PoisonError::into_inner) = answer.err();
+        *self
+            .last_error
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = answer.err();
     }
 }
 
 impl<R: WorkReporter> WorkReporter for WithWriteAccess<R> {
     fn record_step(&self, outcome: Result<(), &PortError>) {
-        let last_error = self.last_error.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        self.reporter.record_step(outcome.and(last_error.as_ref().map_or(Ok(()), Err)));
+        let last_error = self
+            .last_error
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        self.reporter
+            .record_step(outcome.and(last_error.as_ref().map_or(Ok(()), Err)));
     }
 }
 
@@ -61,11 +72,16 @@ mod tests {
         let heard = RecordingReporter::default();
         let reporter = WithWriteAccess::new(&heard);
         reporter.record_step(Ok(()));
-        reporter.note(Err(PortError::Unavailable { what: "access review".into(), why: "the API server refuses the token".into() }));
+        reporter.note(Err(PortError::Unavailable {
+            what: "access review".into(),
+            why: "the API server refuses the token".into(),
+        }));
         reporter.record_step(Ok(()));
         reporter.note(Ok(()));
         reporter.record_step(Ok(()));
-        reporter.record_step(Err(&PortError::Timeout { what: "a step".into() }));
+        reporter.record_step(Err(&PortError::Timeout {
+            what: "a step".into(),
+        }));
         assert_eq!(*heard.0.lock().unwrap(), [true, false, true, false]);
     }
 }

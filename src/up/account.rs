@@ -1,4 +1,5 @@
-//! `picket up --apply`: creates a read-only service account, which Picket uses instead of the user's credentials.
+//! `picket up --apply`: creates a read-only service account, which Picket uses instead of the
+//! user's credentials.
 
 use crate::local_mesh::write_secret;
 use anyhow::Context as _;
@@ -9,17 +10,29 @@ use std::time::Duration;
 /// Tokens expire after at most one day.
 const RENEW_EVERY: Duration = Duration::from_secs(3600);
 
-/// Creates the account, and returns the access that uses it. Its token is renewed while this process runs.
-pub async fn create(access: &Kubeconfig, namespaces: &[String], folder: &Path) -> anyhow::Result<Kubeconfig> {
+/// Creates the account, and returns the access that uses it. Its token is renewed while this
+/// process runs.
+pub async fn create(
+    access: &Kubeconfig,
+    namespaces: &[String],
+    folder: &Path,
+) -> anyhow::Result<Kubeconfig> {
     let server = ApiObjects::new(access.client().await?, super::CALL_TIMEOUT_MS);
     let account = ObserverAccount::of(namespaces);
-    account.apply(&server).await.context("the account for Picket cannot be created")?;
+    account
+        .apply(&server)
+        .await
+        .context("the account for Picket cannot be created")?;
     let token_file = folder.join("observer.token");
     renew(&account, &server, &token_file).await?;
     let file = folder.join("observer.kubeconfig");
-    std::fs::write(&file, access.with_token_file(&token_file)?).with_context(|| format!("{}: cannot be written", file.display()))?;
+    std::fs::write(&file, access.with_token_file(&token_file)?)
+        .with_context(|| format!("{}: cannot be written", file.display()))?;
     tokio::spawn(keep_renewing(account, server, token_file));
-    Ok(Kubeconfig { file: Some(file), context: access.context.clone() })
+    Ok(Kubeconfig {
+        file: Some(file),
+        context: access.context.clone(),
+    })
 }
 
 async fn renew(account: &ObserverAccount, server: &ApiObjects, file: &Path) -> anyhow::Result<()> {

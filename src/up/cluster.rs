@@ -32,7 +32,8 @@ impl WatchedCluster {
     /// Starts watching `namespaces`, or all namespaces if the list is empty.
     pub fn start(objects: ApiObjects, namespaces: &[String]) -> Self {
         let (sender, updates) = mpsc::channel(UPDATES_MAX);
-        let tasks = Follower::new(objects.clone(), namespaces.to_vec()).start(&Inventory::KINDS, &sender);
+        let tasks =
+            Follower::new(objects.clone(), namespaces.to_vec()).start(&Inventory::KINDS, &sender);
         Self {
             view: View::default(),
             listing: Listing::default(),
@@ -55,22 +56,33 @@ impl WatchedCluster {
                 Ok(Some(update)) => self.view.take(update),
                 Ok(None) => bail!("all watches have stopped"),
                 Err(_) if self.view.inventory.has_read(Kind::Pod) => break,
-                Err(_) => bail!("no answer within {} s ({})", SYNC_TIMEOUT.as_secs(), self.view.lost().unwrap_or("no reason is known")),
+                Err(_) => bail!(
+                    "no answer within {} s ({})",
+                    SYNC_TIMEOUT.as_secs(),
+                    self.view.lost().unwrap_or("no reason is known")
+                ),
             }
         }
         if !self.view.inventory.has_read(Kind::Pod) {
             bail!(
                 "these credentials may not list pods{}",
-                if self.namespaces == 0 { " in all namespaces; name yours with --namespace" } else { " there" }
+                if self.namespaces == 0 {
+                    " in all namespaces; name yours with --namespace"
+                } else {
+                    " there"
+                }
             );
         }
         Ok(())
     }
 
-    /// Waits for the next changes and applies them. Returns after `POLL_INTERVAL` if there are none.
+    /// Waits for the next changes and applies them. Returns after `POLL_INTERVAL` if there are
+    /// none.
     pub async fn changed(&mut self) {
         let until = Instant::now() + POLL_INTERVAL;
-        let Ok(Some(first)) = tokio::time::timeout_at(until, self.updates.recv()).await else { return };
+        let Ok(Some(first)) = tokio::time::timeout_at(until, self.updates.recv()).await else {
+            return;
+        };
         self.view.take(first);
         let until = Instant::now() + DEBOUNCE;
         while let Ok(Some(update)) = tokio::time::timeout_at(until, self.updates.recv()).await {
@@ -81,6 +93,8 @@ impl WatchedCluster {
     /// Updates the list of problems and their log lines.
     pub async fn refresh(&mut self, now: Timestamp) {
         self.listing.update(self.view.inventory.problems(now), now);
-        self.last_lines.update(&self.objects, &self.listing.listed()).await;
+        self.last_lines
+            .update(&self.objects, &self.listing.listed())
+            .await;
     }
 }

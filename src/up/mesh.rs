@@ -1,4 +1,5 @@
-//! Runs Picket's components for one cluster as processes on this machine. They only observe, because there is no actuator.
+//! Runs Picket's components for one cluster as processes on this machine. They only observe,
+//! because there is no actuator.
 
 use super::UpOptions;
 use super::prometheus::{Search, find};
@@ -45,20 +46,29 @@ pub struct Mesh {
 
 /// Returns the folder with the data about the cluster of this context.
 pub fn folder(context: &str) -> anyhow::Result<PathBuf> {
-    let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let set = |name: &str| {
+        std::env::var_os(name)
+            .filter(|value| !value.is_empty())
+            .map(PathBuf::from)
+    };
     let data = set("XDG_DATA_HOME").or_else(|| set("HOME").map(|home| home.join(".local/share")));
-    let folder = data.context("neither XDG_DATA_HOME nor HOME is set")?.join("picket/up").join(cluster_name(context));
-    std::fs::create_dir_all(&folder).with_context(|| format!("{}: cannot be created", folder.display()))?;
+    let folder = data
+        .context("neither XDG_DATA_HOME nor HOME is set")?
+        .join("picket/up")
+        .join(cluster_name(context));
+    std::fs::create_dir_all(&folder)
+        .with_context(|| format!("{}: cannot be created", folder.display()))?;
     Ok(folder)
 }
 
-/// Returns the cluster name for a context. Cloud providers use paths as context names, and the last part is the cluster's name.
+/// Returns the cluster name for a context. Cloud providers use paths as context names, and the last
+/// part is the cluster's name.
 fn cluster_name(context: &str) -> String {
     clean_token(context.rsplit('/').next().unwrap_or(context))
 }
 
-/// Returns the configuration for the first start. It avoids the default OTLP ports, because a Collector on this machine may need
-/// them.
+/// Returns the configuration for the first start. It avoids the default OTLP ports, because a
+/// Collector on this machine may need them.
 fn first_configuration() -> Config {
     let mut config = Config::default();
     config.mesh.otlp_grpc_listen = "127.0.0.1:14317".to_owned();
@@ -69,7 +79,11 @@ fn first_configuration() -> Config {
 /// Returns the configuration of the last start, with ports that are currently free.
 fn configuration(folder: &Path, cluster: Cluster, listen: &str) -> anyhow::Result<Config> {
     let file = folder.join("picket.yaml");
-    let mut config = if file.exists() { config_file::load(&file)? } else { first_configuration() };
+    let mut config = if file.exists() {
+        config_file::load(&file)?
+    } else {
+        first_configuration()
+    };
     let mesh = &mut config.mesh;
     let mut ports = Ports::default();
     let bus = mesh.nats_url.rsplit('/').next().unwrap_or_default();
@@ -82,18 +96,28 @@ fn configuration(folder: &Path, cluster: Cluster, listen: &str) -> anyhow::Resul
     mesh.pki_dir = folder.join("pki").display().to_string();
     mesh.data_dir = folder.join("data").display().to_string();
     mesh.clusters = vec![cluster];
-    std::fs::write(&file, serde_saphyr::to_string(&config)?).with_context(|| format!("{}: cannot be written", file.display()))?;
+    std::fs::write(&file, serde_saphyr::to_string(&config)?)
+        .with_context(|| format!("{}: cannot be written", file.display()))?;
     Ok(config)
 }
 
-/// Creates the certificates and the token for telemetry at the first start. Returns the path of the token's file.
+/// Creates the certificates and the token for telemetry at the first start. Returns the path of the
+/// token's file.
 fn credentials(folder: &Path, cluster: &str) -> anyhow::Result<PathBuf> {
     let pki_dir = folder.join("pki");
     if !pki_dir.join("ca.pem").exists() {
         let mut principals = vec![Principal::Node(1), Principal::Observer(cluster.into())];
         principals.extend(AgentKind::ALL.map(Principal::Agent));
-        principals.extend([Principal::Human(PERSON.into()), Principal::Dashboard, Principal::Gateway]);
-        pki::init(&pki_dir, &principals, &["127.0.0.1".to_owned(), "localhost".to_owned()])?;
+        principals.extend([
+            Principal::Human(PERSON.into()),
+            Principal::Dashboard,
+            Principal::Gateway,
+        ]);
+        pki::init(
+            &pki_dir,
+            &principals,
+            &["127.0.0.1".to_owned(), "localhost".to_owned()],
+        )?;
     }
     let ingest = folder.join(INGEST_TOKEN);
     if !ingest.exists() {
@@ -102,13 +126,16 @@ fn credentials(folder: &Path, cluster: &str) -> anyhow::Result<PathBuf> {
     Ok(ingest)
 }
 
-/// Returns a configuration file for an OpenTelemetry Collector on this machine. It adds its own pipelines, so that the existing ones
-/// stay unchanged. Its own `batch` processor keeps errors away from the receivers. Otherwise they would refuse telemetry that the
-/// existing pipelines have already taken, as soon as the queue for a stopped Picket is full. By default, batches can be larger than
-/// the gateway accepts.
+/// Returns a configuration file for an OpenTelemetry Collector on this machine. It adds its own
+/// pipelines, so that the existing ones stay unchanged. Its own `batch` processor keeps errors away
+/// from the receivers. Otherwise they would refuse telemetry that the existing pipelines have
+/// already taken, as soon as the queue for a stopped Picket is full. By default, batches can be
+/// larger than the gateway accepts.
 fn collector_stanza(address: &str, token: &str) -> String {
     let pipeline = |signal: &str| {
-        format!("    {signal}/picket:\n      receivers: [otlp]\n      processors: [batch/picket]\n      exporters: [otlphttp/picket]\n")
+        format!(
+            "    {signal}/picket:\n      receivers: [otlp]\n      processors: [batch/picket]\n      exporters: [otlphttp/picket]\n"
+        )
     };
     format!(
         "# otelcol --config YOURS.yaml --config THIS.yaml\n\
@@ -122,7 +149,8 @@ fn collector_stanza(address: &str, token: &str) -> String {
     )
 }
 
-/// Returns environment variables, in shell syntax, for programs that use an SDK without a Collector.
+/// Returns environment variables, in shell syntax, for programs that use an SDK without a
+/// Collector.
 fn sdk_variables(address: &str, token: &str) -> String {
     format!(
         "# set -a; . ./sdk.env; OTEL_SERVICE_NAME=NAME-OF-THE-DEPLOYMENT your-program\n\
@@ -137,10 +165,26 @@ fn sdk_variables(address: &str, token: &str) -> String {
 async fn prometheus(context: &str, options: &UpOptions) -> Search {
     match options.prometheus.as_deref() {
         Some("off") => Search::default(),
-        Some(url) => Search { url: Some(url.to_owned()), message: String::new() },
-        None => match (Kubeconfig { file: options.kubeconfig.clone(), context: Some(context.to_owned()) }).client().await {
-            Ok(client) => find(ApiObjects::new(client, PROMETHEUS_TIMEOUT_MS), &options.namespace).await,
-            // Ignore the error, because the observer uses the same credentials and reports the problem.
+        Some(url) => Search {
+            url: Some(url.to_owned()),
+            message: String::new(),
+        },
+        None => match (Kubeconfig {
+            file: options.kubeconfig.clone(),
+            context: Some(context.to_owned()),
+        })
+        .client()
+        .await
+        {
+            Ok(client) => {
+                find(
+                    ApiObjects::new(client, PROMETHEUS_TIMEOUT_MS),
+                    &options.namespace,
+                )
+                .await
+            }
+            // Ignore the error, because the observer uses the same credentials and reports the
+            // problem.
             Err(_) => Search::default(),
         },
     }
@@ -151,7 +195,9 @@ fn lock(folder: &Path) -> anyhow::Result<File> {
     let file = File::create(folder.join("lock"))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => bail!("another `picket up` runs for this cluster; its output shows the dashboard's address"),
+        Err(TryLockError::WouldBlock) => bail!(
+            "another `picket up` runs for this cluster; its output shows the dashboard's address"
+        ),
         Err(TryLockError::Error(error)) => Err(error.into()),
     }
 }
@@ -166,25 +212,52 @@ impl Mesh {
         let name = cluster_name(context);
         let folder = folder(context)?;
         for part in ["data", "logs", "pids"] {
-            std::fs::create_dir_all(folder.join(part)).with_context(|| format!("{}: cannot be created", folder.display()))?;
+            std::fs::create_dir_all(folder.join(part))
+                .with_context(|| format!("{}: cannot be created", folder.display()))?;
         }
         let lock = lock(&folder)?;
         let ingest_token_file = credentials(&folder, &name)?.display().to_string();
         let prometheus = prometheus(context, options).await;
-        let kubeconfig = options.kubeconfig.as_deref().map(std::path::absolute).transpose()?;
+        let kubeconfig = options
+            .kubeconfig
+            .as_deref()
+            .map(std::path::absolute)
+            .transpose()?;
         let cluster = Cluster {
             name: name.clone(),
-            kubeconfig: kubeconfig.map(|file| file.display().to_string()).unwrap_or_default(),
+            kubeconfig: kubeconfig
+                .map(|file| file.display().to_string())
+                .unwrap_or_default(),
             context: context.to_owned(),
             namespaces: options.namespace.clone(),
             ingest_token_file,
             prometheus_url: prometheus.url.unwrap_or_default(),
             ..Cluster::default()
         };
-        let wiring = Wiring { config: configuration(&folder, cluster, &options.listen.to_string())?, clock: RunClock::real() };
-        let mut supervisor = Supervisor::new(&folder, (CLOCK_VARIABLE, wiring.clock.to_env_string()))?;
-        let port = wiring.config.mesh.nats_url.rsplit(':').next().unwrap_or_default().to_owned();
-        supervisor.start("bus", &["bus", "--data", &folder.join("data/nats").display().to_string(), "--port", &port])?;
+        let wiring = Wiring {
+            config: configuration(&folder, cluster, &options.listen.to_string())?,
+            clock: RunClock::real(),
+        };
+        let mut supervisor =
+            Supervisor::new(&folder, (CLOCK_VARIABLE, wiring.clock.to_env_string()))?;
+        let port = wiring
+            .config
+            .mesh
+            .nats_url
+            .rsplit(':')
+            .next()
+            .unwrap_or_default()
+            .to_owned();
+        supervisor.start(
+            "bus",
+            &[
+                "bus",
+                "--data",
+                &folder.join("data/nats").display().to_string(),
+                "--port",
+                &port,
+            ],
+        )?;
         supervisor.start("coordinator-1", &["coordinator", "--id", "1"])?;
         wait_for_leader(&wiring.coordinator(&Principal::Human(PERSON.into()))?).await?;
         wait_for_bus(&wiring).await?;
@@ -199,9 +272,20 @@ impl Mesh {
         write_secret(&collector_file, &collector_stanza(gateway, ingest_token))?;
         write_secret(&sdk_file, &sdk_variables(gateway, ingest_token))?;
         let remote_write_file = folder.join("remote_write.yaml");
-        write_secret(&remote_write_file, &remote_write_stanza(gateway, ingest_token))?;
+        write_secret(
+            &remote_write_file,
+            &remote_write_stanza(gateway, ingest_token),
+        )?;
         let page = format!("http://{}", wiring.config.mesh.dashboard_listen);
-        Ok(Self { supervisor, page, collector_file, sdk_file, remote_write_file, metrics: prometheus.message, _lock: lock })
+        Ok(Self {
+            supervisor,
+            page,
+            collector_file,
+            sdk_file,
+            remote_write_file,
+            metrics: prometheus.message,
+            _lock: lock,
+        })
     }
 
     /// Restarts components that have exited.
@@ -238,7 +322,10 @@ mod tests {
         for (context, name) in [
             ("minikube", "minikube"),
             ("arn:aws:eks:eu-west-1:1234:cluster/shop", "shop"),
-            ("gke_project_europe-west1_shop", "gke_project_europe-west1_shop"),
+            (
+                "gke_project_europe-west1_shop",
+                "gke_project_europe-west1_shop",
+            ),
             ("kubernetes-admin@kubernetes", "kubernetes-admin_kubernetes"),
         ] {
             assert_eq!(cluster_name(context), name);
@@ -248,21 +335,38 @@ mod tests {
     #[test]
     fn restart_keeps_settings_and_avoids_used_ports() {
         let folder = tempfile::tempdir().unwrap();
-        let cluster = || Cluster { name: "shop".into(), context: "shop".into(), ..Cluster::default() };
+        let cluster = || Cluster {
+            name: "shop".into(),
+            context: "shop".into(),
+            ..Cluster::default()
+        };
         let mut first = configuration(folder.path(), cluster(), "127.0.0.1:0").unwrap();
         first.mesh.page_url = "https://pager.example/hook".into();
-        std::fs::write(folder.path().join("picket.yaml"), serde_saphyr::to_string(&first).unwrap()).unwrap();
+        std::fs::write(
+            folder.path().join("picket.yaml"),
+            serde_saphyr::to_string(&first).unwrap(),
+        )
+        .unwrap();
         let taken = std::net::TcpListener::bind(&first.mesh.coordinators[&1]).unwrap();
         let second = configuration(folder.path(), cluster(), "127.0.0.1:0").unwrap();
-        assert_eq!((&second.mesh.page_url, &second.mesh.nats_url), (&first.mesh.page_url, &first.mesh.nats_url));
-        assert_ne!(second.mesh.coordinators[&1], taken.local_addr().unwrap().to_string());
+        assert_eq!(
+            (&second.mesh.page_url, &second.mesh.nats_url),
+            (&first.mesh.page_url, &first.mesh.nats_url)
+        );
+        assert_ne!(
+            second.mesh.coordinators[&1],
+            taken.local_addr().unwrap().to_string()
+        );
     }
 
     /// `tests/recipes.rs` checks that the Collector accepts the configurations in the manual.
     #[test]
     fn generated_files_match_docs() {
         let manual = include_str!("../../docs/telemetry.md");
-        for written in [collector_stanza("127.0.0.1:14318", "TOKEN"), sdk_variables("127.0.0.1:14318", "TOKEN")] {
+        for written in [
+            collector_stanza("127.0.0.1:14318", "TOKEN"),
+            sdk_variables("127.0.0.1:14318", "TOKEN"),
+        ] {
             assert!(manual.contains(&written), "{written}");
         }
     }

@@ -1,4 +1,5 @@
-//! `picket up`: finds problems through a cluster's API, and shows them in the terminal and on the dashboard.
+//! `picket up`: finds problems through a cluster's API, and shows them in the terminal and on the
+//! dashboard.
 
 mod account;
 mod cluster;
@@ -29,13 +30,15 @@ pub struct UpOptions {
     /// Path to the kubeconfig file. Defaults to $KUBECONFIG or ~/.kube/config.
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// Comma-separated namespaces to watch. Defaults to all. Use this if your credentials cannot read all namespaces.
+    /// Comma-separated namespaces to watch. Defaults to all. Use this if your credentials cannot
+    /// read all namespaces.
     #[arg(long, value_name = "NS", value_delimiter = ',', num_args = 1..)]
     pub namespace: Vec<String>,
     /// Create a read-only service account in the cluster, and use it instead of your credentials.
     #[arg(long)]
     pub apply: bool,
-    /// URL of a Prometheus-compatible server for request, memory and CPU metrics, or `off` to use none. By default, Picket looks for one in the cluster.
+    /// URL of a Prometheus-compatible server for request, memory and CPU metrics, or `off` to use
+    /// none. By default, Picket looks for one in the cluster.
     #[arg(long, value_name = "URL", conflicts_with_all = ["once", "no_page"])]
     pub prometheus: Option<String>,
     /// Print the current problems and exit.
@@ -52,7 +55,8 @@ pub struct UpOptions {
     pub no_page: bool,
 }
 
-/// Timeout for one call, in real time. It allows for list pages of several megabytes from a distant cluster.
+/// Timeout for one call, in real time. It allows for list pages of several megabytes from a distant
+/// cluster.
 const CALL_TIMEOUT_MS: u64 = 30_000;
 
 /// Watches the cluster and shows its problems until shutdown.
@@ -60,10 +64,16 @@ const CALL_TIMEOUT_MS: u64 = 30_000;
 /// # Errors
 /// Returns an error if the kubeconfig cannot be used, or the cluster does not answer.
 pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
-    let own = Kubeconfig { file: options.kubeconfig.clone(), context: options.context.clone() };
+    let own = Kubeconfig {
+        file: options.kubeconfig.clone(),
+        context: options.context.clone(),
+    };
     let context = own.context_name()?;
     let (access, written) = if options.apply {
-        (account::create(&own, &options.namespace, &mesh::folder(&context)?).await?, "nothing but an account for Picket is written to it")
+        (
+            account::create(&own, &options.namespace, &mesh::folder(&context)?).await?,
+            "nothing but an account for Picket is written to it",
+        )
     } else {
         (own, "nothing is written to it")
     };
@@ -71,15 +81,28 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
     let clock = RunClock::real();
     eprintln!("reading the cluster of context {context}; {written}");
     let mut cluster = WatchedCluster::start(objects, &options.namespace);
-    cluster.wait_for_sync().await.with_context(|| format!("the cluster of context {context}"))?;
+    cluster
+        .wait_for_sync()
+        .await
+        .with_context(|| format!("the cluster of context {context}"))?;
     if options.once {
         cluster.refresh(clock.now()).await;
         let report = Report::new(&context, &cluster);
-        let text = if options.json { serde_json::to_string_pretty(&report)? + "\n" } else { report.text(clock.now()) };
+        let text = if options.json {
+            serde_json::to_string_pretty(&report)? + "\n"
+        } else {
+            report.text(clock.now())
+        };
         std::io::stdout().write_all(text.as_bytes())?;
         return Ok(());
     }
-    let mut page = Page::start(&context, &UpOptions { kubeconfig: access.file, ..options.clone() });
+    let mut page = Page::start(
+        &context,
+        &UpOptions {
+            kubeconfig: access.file,
+            ..options.clone()
+        },
+    );
     let end = crate::roles::shutdown_signal();
     tokio::pin!(end);
     let mut screen = Screen::default();
@@ -111,12 +134,16 @@ impl Page {
             return Self::Disabled;
         }
         let (context, options) = (context.to_owned(), options.clone());
-        Self::Starting(tokio::spawn(async move { Mesh::start(&context, &options).await }))
+        Self::Starting(tokio::spawn(async move {
+            Mesh::start(&context, &options).await
+        }))
     }
 
     /// Completes when the dashboard has started or failed to start. Later calls never complete.
     async fn has_started(&mut self) {
-        let Self::Starting(start) = self else { return std::future::pending().await };
+        let Self::Starting(start) = self else {
+            return std::future::pending().await;
+        };
         *self = match start.await {
             Ok(Ok(mesh)) => Self::Running(Box::new(mesh)),
             Ok(Err(error)) => Self::Failed(format!("{error:#}")),
@@ -137,9 +164,14 @@ impl Page {
             Self::Disabled => String::new(),
             Self::Starting(_) => "The page is starting.".to_owned(),
             Self::Running(mesh) => {
-                let metrics = if mesh.metrics.is_empty() { String::new() } else { format!("\n{}", mesh.metrics) };
+                let metrics = if mesh.metrics.is_empty() {
+                    String::new()
+                } else {
+                    format!("\n{}", mesh.metrics)
+                };
                 format!(
-                    "Page: {} (Picket observes and changes nothing; Ctrl-C ends it){metrics}\nTo add telemetry, see {} (Collector), {} (SDKs) or {} (Prometheus)",
+                    "Page: {} (Picket observes and changes nothing; Ctrl-C ends it){metrics}\nTo \
+                     add telemetry, see {} (Collector), {} (SDKs) or {} (Prometheus)",
                     mesh.page,
                     mesh.collector_file.display(),
                     mesh.sdk_file.display(),
@@ -160,7 +192,8 @@ impl Page {
     }
 }
 
-/// Redraws the report on a terminal. For a file or pipe, prints one line for each new or resolved problem.
+/// Redraws the report on a terminal. For a file or pipe, prints one line for each new or resolved
+/// problem.
 #[derive(Default)]
 struct Screen {
     shown: String,
@@ -169,7 +202,12 @@ struct Screen {
 }
 
 impl Screen {
-    fn show(&mut self, report: &Report<'_>, page: &str, now: picket_core::time::Timestamp) -> std::io::Result<()> {
+    fn show(
+        &mut self,
+        report: &Report<'_>,
+        page: &str,
+        now: picket_core::time::Timestamp,
+    ) -> std::io::Result<()> {
         let mut out = std::io::stdout().lock();
         if out.is_terminal() {
             let text = format!("{}\n{page}\n", report.text(now));

@@ -1,4 +1,5 @@
-//! Finds the Prometheus of a cluster by the labels and names that common installations give its Service.
+//! Finds the Prometheus of a cluster by the labels and names that common installations give its
+//! Service.
 
 use crate::prometheus::PrometheusConnection;
 use picket_kubernetes::{ApiObjects, Kind, Objects, ServiceAddress};
@@ -18,7 +19,12 @@ const LABELS: [(&str, &str); 4] = [
     ("app", "prometheus"),
 ];
 /// Names that the same installations use, for Services without these labels.
-const NAMES: [&str; 4] = ["prometheus-operated", "prometheus-k8s", "prometheus-server", "prometheus"];
+const NAMES: [&str; 4] = [
+    "prometheus-operated",
+    "prometheus-k8s",
+    "prometheus-server",
+    "prometheus",
+];
 /// Names of the Service port, the most specific first.
 const PORTS: [&str; 4] = ["web", "http-web", "http", "prometheus"];
 /// Shows whether the server scrapes any target, and whether it scrapes kube-state-metrics.
@@ -35,29 +41,52 @@ pub struct Search {
 
 /// Searches for a server that answers. Returns a `Search` without a URL if the search fails.
 pub async fn find(objects: ApiObjects, namespaces: &[String]) -> Search {
-    tokio::time::timeout(SEARCH_TIMEOUT, search(objects, namespaces)).await.unwrap_or_else(|_| Search {
-        url: None,
-        message: format!(
-            "The search for a Prometheus took longer than {} s and was ended; name it with --prometheus URL.",
-            SEARCH_TIMEOUT.as_secs()
-        ),
-    })
+    tokio::time::timeout(SEARCH_TIMEOUT, search(objects, namespaces))
+        .await
+        .unwrap_or_else(|_| Search {
+            url: None,
+            message: format!(
+                "The search for a Prometheus took longer than {} s and was ended; name it with \
+                 --prometheus URL.",
+                SEARCH_TIMEOUT.as_secs()
+            ),
+        })
 }
 
 async fn search(objects: ApiObjects, namespaces: &[String]) -> Search {
     let mut services = Vec::new();
-    let everywhere: Vec<Option<&str>> =
-        if namespaces.is_empty() { vec![None] } else { namespaces.iter().map(|namespace| Some(namespace.as_str())).collect() };
+    let everywhere: Vec<Option<&str>> = if namespaces.is_empty() {
+        vec![None]
+    } else {
+        namespaces
+            .iter()
+            .map(|namespace| Some(namespace.as_str()))
+            .collect()
+    };
     for namespace in everywhere {
         // If the credentials do not allow listing Services, the search finds none.
-        services.extend(objects.list(Kind::Service, namespace).await.unwrap_or_default());
+        services.extend(
+            objects
+                .list(Kind::Service, namespace)
+                .await
+                .unwrap_or_default(),
+        );
     }
     let mut without_state = None;
     let mut refused = None;
     for at in candidates(&services) {
-        let server = Prometheus::new(PrometheusConnection::Service(Box::new(objects.clone()), at.clone()));
+        let server = Prometheus::new(PrometheusConnection::Service(
+            Box::new(objects.clone()),
+            at.clone(),
+        ));
         match server.at(QUERY, None).await {
-            Ok(series) if series.iter().any(|one| one.labels.get("__name__").is_some_and(|name| name == "kube_node_info")) => {
+            Ok(series)
+                if series.iter().any(|one| {
+                    one.labels
+                        .get("__name__")
+                        .is_some_and(|name| name == "kube_node_info")
+                }) =>
+            {
                 return found(&at);
             }
             Ok(series) if !series.is_empty() => _ = without_state.get_or_insert(at),
@@ -69,43 +98,81 @@ async fn search(objects: ApiObjects, namespaces: &[String]) -> Search {
         (Some(at), _) => found(&at),
         (None, Some((at, error))) => Search {
             url: None,
-            message: format!("{at} looks like a Prometheus and cannot be read ({error}); name one with --prometheus URL."),
+            message: format!(
+                "{at} looks like a Prometheus and cannot be read ({error}); name one with \
+                 --prometheus URL."
+            ),
         },
         (None, None) => Search::default(),
     }
 }
 
 fn found(at: &ServiceAddress) -> Search {
-    let message = format!("Metrics come from the Prometheus at {at}, through the API server (--prometheus off leaves it out)");
-    Search { url: Some(at.to_string()), message }
+    let message = format!(
+        "Metrics come from the Prometheus at {at}, through the API server (--prometheus off \
+         leaves it out)"
+    );
+    Search {
+        url: Some(at.to_string()),
+        message,
+    }
 }
 
-/// Returns the Services that may be a Prometheus, the most likely first. Excludes `ExternalName` Services, which point to other
-/// hosts.
+/// Returns the Services that may be a Prometheus, the most likely first. Excludes `ExternalName`
+/// Services, which point to other hosts.
 fn candidates(services: &[Value]) -> Vec<ServiceAddress> {
-    let mut ranked: Vec<_> = services.iter().filter_map(|service| Some((rank(service)?, address(service)?))).collect();
+    let mut ranked: Vec<_> = services
+        .iter()
+        .filter_map(|service| Some((rank(service)?, address(service)?)))
+        .collect();
     ranked.sort_by_key(|(rank, at)| (*rank, at.to_string()));
-    ranked.into_iter().map(|(_, at)| at).take(CANDIDATES_MAX).collect()
+    ranked
+        .into_iter()
+        .map(|(_, at)| at)
+        .take(CANDIDATES_MAX)
+        .collect()
 }
 
 fn rank(service: &Value) -> Option<usize> {
     let label = |name: &str| service["metadata"]["labels"][name].as_str();
-    // Charts put their name on all components that they install, so the component label must match too.
-    let is_server = |part: Option<&str>| part.is_none_or(|part| matches!(part, "server" | "prometheus"));
-    if service["spec"]["type"] == "ExternalName" || !is_server(label("app.kubernetes.io/component")) || !is_server(label("component")) {
+    // Charts put their name on all components that they install, so the component label must match
+    // too.
+    let is_server =
+        |part: Option<&str>| part.is_none_or(|part| matches!(part, "server" | "prometheus"));
+    if service["spec"]["type"] == "ExternalName"
+        || !is_server(label("app.kubernetes.io/component"))
+        || !is_server(label("component"))
+    {
         return None;
     }
-    let by_label = LABELS.iter().position(|(name, value)| label(name) == Some(value));
+    let by_label = LABELS
+        .iter()
+        .position(|(name, value)| label(name) == Some(value));
     let name = service["metadata"]["name"].as_str()?;
-    by_label.or_else(|| NAMES.iter().position(|known| *known == name).map(|place| LABELS.len() + place))
+    by_label.or_else(|| {
+        NAMES
+            .iter()
+            .position(|known| *known == name)
+            .map(|place| LABELS.len() + place)
+    })
 }
 
 fn address(service: &Value) -> Option<ServiceAddress> {
     let ports = service["spec"]["ports"].as_array()?;
-    let named = PORTS.iter().find_map(|name| ports.iter().find(|port| port["name"] == *name));
-    let port = named.or_else(|| ports.iter().find(|port| port["port"] == 9090)).or_else(|| ports.first())?;
+    let named = PORTS
+        .iter()
+        .find_map(|name| ports.iter().find(|port| port["name"] == *name));
+    let port = named
+        .or_else(|| ports.iter().find(|port| port["port"] == 9090))
+        .or_else(|| ports.first())?;
     let text = |field: &str| service["metadata"][field].as_str();
-    ServiceAddress::new(text("namespace")?, text("name")?, &port["port"].as_u64()?.to_string(), "").ok()
+    ServiceAddress::new(
+        text("namespace")?,
+        text("name")?,
+        &port["port"].as_u64()?.to_string(),
+        "",
+    )
+    .ok()
 }
 
 #[cfg(test)]
@@ -122,14 +189,23 @@ mod tests {
     }
 
     fn all() -> Vec<Value> {
-        let web = json!([{"name": "reloader-web", "port": 8080}, {"name": "http-web", "port": 9090}]);
+        let web =
+            json!([{"name": "reloader-web", "port": 8080}, {"name": "http-web", "port": 9090}]);
         let mut outside = service("prometheus", &json!({}), &json!([{"port": 9090}]));
         outside["spec"]["type"] = json!("ExternalName");
         vec![
             service("cart", &json!({"app": "cart"}), &json!([{"port": 80}])),
             service("prometheus-server", &json!({}), &json!([{"port": 80}])),
-            service("stack-prometheus", &json!({"app": "kube-prometheus-stack-prometheus"}), &web),
-            service("prometheus-operated", &json!({"operated-prometheus": "true"}), &json!([{"name": "web", "port": 9090}])),
+            service(
+                "stack-prometheus",
+                &json!({"app": "kube-prometheus-stack-prometheus"}),
+                &web,
+            ),
+            service(
+                "prometheus-operated",
+                &json!({"operated-prometheus": "true"}),
+                &json!([{"name": "web", "port": 9090}]),
+            ),
             service(
                 "prometheus-pushgateway",
                 &json!({"app.kubernetes.io/name": "prometheus", "app.kubernetes.io/component": "pushgateway"}),
@@ -142,43 +218,82 @@ mod tests {
     #[test]
     fn selects_services_by_label_or_name() {
         let found: Vec<_> = candidates(&all()).iter().map(ToString::to_string).collect();
-        let expected = ["prometheus-operated:9090", "stack-prometheus:9090", "prometheus-server:80"];
-        assert_eq!(found, expected.map(|service| format!("kubernetes://monitoring/{service}")));
+        let expected = [
+            "prometheus-operated:9090",
+            "stack-prometheus:9090",
+            "prometheus-server:80",
+        ];
+        assert_eq!(
+            found,
+            expected.map(|service| format!("kubernetes://monitoring/{service}"))
+        );
     }
 
-    /// Runs the search in a cluster where `answer` returns the series names for each Service. `None` means that the Service is
-    /// unavailable.
+    /// Runs the search in a cluster where `answer` returns the series names for each Service.
+    /// `None` means that the Service is unavailable.
     async fn search_among(answer: fn(&str) -> Option<&'static str>) -> Search {
-        let list = async || axum::Json(json!({"metadata": {"resourceVersion": "1"}, "items": all()}));
+        let list =
+            async || axum::Json(json!({"metadata": {"resourceVersion": "1"}, "items": all()}));
         let answer_of = move |service: &str| match answer(service) {
-            None => {
-                (axum::http::StatusCode::SERVICE_UNAVAILABLE, axum::Json(json!({"kind": "Status", "message": "no endpoints available"})))
-            }
+            None => (
+                axum::http::StatusCode::SERVICE_UNAVAILABLE,
+                axum::Json(json!({"kind": "Status", "message": "no endpoints available"})),
+            ),
             Some(names) => {
-                let series = names.split_whitespace().map(|name| json!({"metric": {"__name__": name}, "value": [1, "1"]}));
-                (axum::http::StatusCode::OK, axum::Json(json!({"status": "success", "data": {"result": series.collect::<Vec<_>>()}})))
+                let series = names
+                    .split_whitespace()
+                    .map(|name| json!({"metric": {"__name__": name}, "value": [1, "1"]}));
+                (
+                    axum::http::StatusCode::OK,
+                    axum::Json(
+                        json!({"status": "success", "data": {"result": series.collect::<Vec<_>>()}}),
+                    ),
+                )
             }
         };
         let query = move |Path(service): Path<String>| std::future::ready(answer_of(&service));
-        let router = Router::new()
-            .route("/api/v1/services", get(list))
-            .route("/api/v1/namespaces/monitoring/services/{service}/proxy/api/v1/query", get(query));
+        let router = Router::new().route("/api/v1/services", get(list)).route(
+            "/api/v1/namespaces/monitoring/services/{service}/proxy/api/v1/query",
+            get(query),
+        );
         find(ApiObjects::new(client_from_router(router, "t"), 5_000), &[]).await
     }
 
     #[tokio::test]
     async fn prefers_server_with_kube_state_metrics() {
-        let found = search_among(|service| Some(if service.starts_with("stack") { "up kube_node_info" } else { "up" })).await;
-        assert_eq!(found.url.as_deref(), Some("kubernetes://monitoring/stack-prometheus:9090"));
-        assert!(found.message.contains("--prometheus off"), "{}", found.message);
-        let only_targets = search_among(|service| service.starts_with("prometheus-server").then_some("up")).await;
-        assert_eq!(only_targets.url.as_deref(), Some("kubernetes://monitoring/prometheus-server:80"));
+        let found = search_among(|service| {
+            Some(if service.starts_with("stack") {
+                "up kube_node_info"
+            } else {
+                "up"
+            })
+        })
+        .await;
+        assert_eq!(
+            found.url.as_deref(),
+            Some("kubernetes://monitoring/stack-prometheus:9090")
+        );
+        assert!(
+            found.message.contains("--prometheus off"),
+            "{}",
+            found.message
+        );
+        let only_targets =
+            search_among(|service| service.starts_with("prometheus-server").then_some("up")).await;
+        assert_eq!(
+            only_targets.url.as_deref(),
+            Some("kubernetes://monitoring/prometheus-server:80")
+        );
     }
 
     #[tokio::test]
     async fn finds_nothing_if_no_server_answers() {
         let away = search_among(|_| None).await;
-        assert!(away.url.is_none() && away.message.contains("no endpoints available"), "{}", away.message);
+        assert!(
+            away.url.is_none() && away.message.contains("no endpoints available"),
+            "{}",
+            away.message
+        );
         assert_eq!(search_among(|_| Some("")).await, Search::default());
     }
 }

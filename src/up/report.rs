@@ -43,16 +43,29 @@ impl<'a> Report<'a> {
                 .listing
                 .listed()
                 .into_iter()
-                .map(|listed| Entry { listed, last_lines: cluster.last_lines.of(&listed.problem.workload) })
+                .map(|listed| Entry {
+                    listed,
+                    last_lines: cluster.last_lines.of(&listed.problem.workload),
+                })
                 .collect(),
-            not_visible: cluster.view.refused().into_iter().map(Kind::plural).collect(),
+            not_visible: cluster
+                .view
+                .refused()
+                .into_iter()
+                .map(Kind::plural)
+                .collect(),
             out_of_date_because: cluster.view.lost(),
         }
     }
 
     /// Returns one line per problem. The line is stable for as long as the problem lasts.
     pub fn headlines(&self) -> BTreeSet<String> {
-        let line = |entry: &Entry<'_>| format!("{} {}", entry.listed.problem.workload, entry.listed.problem.reason);
+        let line = |entry: &Entry<'_>| {
+            format!(
+                "{} {}",
+                entry.listed.problem.workload, entry.listed.problem.reason
+            )
+        };
         self.problems.iter().map(line).collect()
     }
 
@@ -66,9 +79,21 @@ impl<'a> Report<'a> {
 
     fn write(&self, text: &mut String, now: Timestamp) -> std::fmt::Result {
         match self.problems.len() {
-            0 => writeln!(text, "{}: {} workloads, no problem found", self.context, self.workloads)?,
-            1 => writeln!(text, "{}: {} workloads, 1 problem", self.context, self.workloads)?,
-            problems => writeln!(text, "{}: {} workloads, {problems} problems", self.context, self.workloads)?,
+            0 => writeln!(
+                text,
+                "{}: {} workloads, no problem found",
+                self.context, self.workloads
+            )?,
+            1 => writeln!(
+                text,
+                "{}: {} workloads, 1 problem",
+                self.context, self.workloads
+            )?,
+            problems => writeln!(
+                text,
+                "{}: {} workloads, {problems} problems",
+                self.context, self.workloads
+            )?,
         }
         if let Some(why) = self.out_of_date_because {
             writeln!(text, "OUT OF DATE: the cluster does not answer ({why})")?;
@@ -80,7 +105,13 @@ impl<'a> Report<'a> {
                 Impact::Degraded => "DEGRADED",
                 Impact::AtRisk => "AT RISK ",
             };
-            writeln!(text, "\n{impact}  {}  {}  for {}", problem.workload, problem.reason, format_duration(now.since_ms(problem.since)))?;
+            writeln!(
+                text,
+                "\n{impact}  {}  {}  for {}",
+                problem.workload,
+                problem.reason,
+                format_duration(now.since_ms(problem.since))
+            )?;
             writeln!(text, "          {}", problem.summary)?;
             for evidence in &problem.evidence {
                 writeln!(text, "          {evidence}")?;
@@ -91,7 +122,11 @@ impl<'a> Report<'a> {
             writeln!(text, "       -> {}", problem.next_step)?;
         }
         if !self.not_visible.is_empty() {
-            writeln!(text, "\nThese credentials may not list {}, so related problems are not shown.", self.not_visible.join(", "))?;
+            writeln!(
+                text,
+                "\nThese credentials may not list {}, so related problems are not shown.",
+                self.not_visible.join(", ")
+            )?;
         }
         Ok(())
     }

@@ -30,10 +30,19 @@ async fn followed(namespaces: &[String], token: &str) -> WatchedCluster {
     let crashing = json!({"name": "app", "ready": false, "restartCount": 7, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
         "lastState": {"terminated": {"exitCode": 1, "message": "no such table: orders", "finishedAt": "2026-01-05T08:59:00Z"}}});
     cluster.store.create(pod("fine", healthy, true)).unwrap();
-    cluster.store.create(pod("broken", crashing, false)).unwrap();
-    let tokens = ApiTokens { read: "reads".into(), write: "writes".into() };
+    cluster
+        .store
+        .create(pod("broken", crashing, false))
+        .unwrap();
+    let tokens = ApiTokens {
+        read: "reads".into(),
+        write: "writes".into(),
+    };
     let router = router_with_admin(Arc::new(Mutex::new(cluster)), tokens, "admin".into());
-    let mut followed = WatchedCluster::start(ApiObjects::new(client_from_router(router, token), 5000), namespaces);
+    let mut followed = WatchedCluster::start(
+        ApiObjects::new(client_from_router(router, token), 5000),
+        namespaces,
+    );
     followed.wait_for_sync().await.unwrap();
     followed.refresh(NOW).await;
     followed
@@ -44,24 +53,50 @@ async fn reports_problem_with_reason() {
     let cluster = followed(&["lab".to_owned()], "admin").await;
     let report = Report::new("test", &cluster);
     let json = serde_json::to_value(&report).unwrap();
-    assert_eq!((&json["context"], &json["workloads"], &json["ready"]), (&json!("test"), &json!(2), &json!(1)));
+    assert_eq!(
+        (&json["context"], &json["workloads"], &json["ready"]),
+        (&json!("test"), &json!(2), &json!(1))
+    );
     let problems = json["problems"].as_array().unwrap();
     assert_eq!(problems.len(), 1, "{json}");
-    let (workload, reason, was_there) = (&problems[0]["workload"], &problems[0]["reason"], &problems[0]["was_there_before"]);
-    assert_eq!((workload, reason, was_there), (&json!("lab/Pod/broken"), &json!("CrashLoopBackOff"), &json!(true)));
+    let (workload, reason, was_there) = (
+        &problems[0]["workload"],
+        &problems[0]["reason"],
+        &problems[0]["was_there_before"],
+    );
+    assert_eq!(
+        (workload, reason, was_there),
+        (
+            &json!("lab/Pod/broken"),
+            &json!("CrashLoopBackOff"),
+            &json!(true)
+        )
+    );
     let text = report.text(NOW);
     assert!(
-        text.contains("test: 2 workloads, 1 problem") && text.contains("no such table: orders") && text.contains("for 60 min"),
+        text.contains("test: 2 workloads, 1 problem")
+            && text.contains("no such table: orders")
+            && text.contains("for 60 min"),
         "{text}"
     );
-    assert_eq!(report.headlines().into_iter().collect::<Vec<_>>(), ["lab/Pod/broken CrashLoopBackOff"]);
+    assert_eq!(
+        report.headlines().into_iter().collect::<Vec<_>>(),
+        ["lab/Pod/broken CrashLoopBackOff"]
+    );
 }
 
 #[tokio::test]
 async fn reports_inaccessible_kinds() {
     let mut cluster = followed(&[], "reads").await;
-    cluster.view.take(Update::Access { kind: Kind::Node, namespace: None, access: Access::Refused });
+    cluster.view.take(Update::Access {
+        kind: Kind::Node,
+        namespace: None,
+        access: Access::Refused,
+    });
     assert!(cluster.view.is_complete(&Inventory::KINDS, 0));
     let text = Report::new("test", &cluster).text(NOW);
-    assert!(text.contains("These credentials may not list nodes"), "{text}");
+    assert!(
+        text.contains("These credentials may not list nodes"),
+        "{text}"
+    );
 }

@@ -1,4 +1,5 @@
-//! Tests that the alerts of a real Alertmanager open and close an incident, even if either side restarts.
+//! Tests that the alerts of a real Alertmanager open and close an incident, even if either side
+//! restarts.
 
 use crate::run::free_port;
 use crate::up_run::UpRun;
@@ -28,13 +29,24 @@ impl Alertmanager {
         let config = json!({ "route": route, "receivers": [{ "name": "picket", "webhook_configs": [webhook] }] });
         std::fs::write(folder.path().join("alertmanager.yml"), config.to_string()).unwrap();
         let child = Self::spawn(folder.path().into(), port);
-        Self { folder, port, child }
+        Self {
+            folder,
+            port,
+            child,
+        }
     }
 
     fn spawn(folder: PathBuf, port: u16) -> Child {
-        let log = std::fs::File::options().create(true).append(true).open(folder.join("log")).unwrap();
+        let log = std::fs::File::options()
+            .create(true)
+            .append(true)
+            .open(folder.join("log"))
+            .unwrap();
         Command::new("prometheus-alertmanager")
-            .arg(format!("--config.file={}", folder.join("alertmanager.yml").display()))
+            .arg(format!(
+                "--config.file={}",
+                folder.join("alertmanager.yml").display()
+            ))
             .arg(format!("--storage.path={}", folder.join("data").display()))
             .arg(format!("--web.listen-address=127.0.0.1:{port}"))
             // Disable clustering, so that no additional port is opened.
@@ -46,7 +58,11 @@ impl Alertmanager {
     }
 
     fn stop(&mut self) {
-        kill(Pid::from_raw(self.child.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
+        kill(
+            Pid::from_raw(self.child.id().try_into().unwrap()),
+            Signal::SIGTERM,
+        )
+        .unwrap();
         self.child.wait().unwrap();
     }
 
@@ -55,13 +71,23 @@ impl Alertmanager {
         self.child = Self::spawn(self.folder.path().into(), self.port);
     }
 
-    /// Sends the alert, as Prometheus does repeatedly. Returns `None` while Alertmanager is not listening.
+    /// Sends the alert, as Prometheus does repeatedly. Returns `None` while Alertmanager is not
+    /// listening.
     async fn send_alert(&self, starts_at: &str, ends_at: &str) -> Option<()> {
         let labels = json!({ "alertname": "HighErrorRate", "severity": "critical", "namespace": "shop", "deployment": "cart" });
         let alert = json!({ "labels": labels, "annotations": { "summary": "a tenth of all orders fails" }, "startsAt": starts_at, "endsAt": ends_at });
         let url = format!("http://127.0.0.1:{}/api/v2/alerts", self.port);
-        let answer = reqwest::Client::new().post(url).json(&json!([alert])).send().await.ok()?;
-        assert!(answer.status().is_success(), "{}", answer.text().await.unwrap());
+        let answer = reqwest::Client::new()
+            .post(url)
+            .json(&json!([alert]))
+            .send()
+            .await
+            .ok()?;
+        assert!(
+            answer.status().is_success(),
+            "{}",
+            answer.text().await.unwrap()
+        );
         Some(())
     }
 }
@@ -74,38 +100,79 @@ impl Drop for Alertmanager {
 }
 
 fn time(offset: &str) -> String {
-    let printed = Command::new("date").args(["-u", "-d", offset, "+%Y-%m-%dT%H:%M:%SZ"]).output().unwrap();
+    let printed = Command::new("date")
+        .args(["-u", "-d", offset, "+%Y-%m-%dT%H:%M:%SZ"])
+        .output()
+        .unwrap();
     String::from_utf8(printed.stdout).unwrap().trim().to_owned()
 }
 
 /// Returns the ids of the incidents with this status on the alert's workload.
 fn on_cart(run: &UpRun, status: &str) -> Vec<String> {
-    let is_meant = |found: &Value| found["incident"]["service"] == "lab/shop/cart" && found["incident"]["status"] == status;
-    run.incidents().into_iter().filter(is_meant).map(|found| found["incident"]["id"].as_str().unwrap().to_owned()).collect()
+    let is_meant = |found: &Value| {
+        found["incident"]["service"] == "lab/shop/cart" && found["incident"]["status"] == status
+    };
+    run.incidents()
+        .into_iter()
+        .filter(is_meant)
+        .map(|found| found["incident"]["id"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn alert_incident_survives_restarts() {
     let run = UpRun::start(Vec::new()).await;
-    let config = run.until("the gateway runs", TIMEOUT, async || run.process("gateway").and(run.config())).await;
-    let mut alertmanager = Alertmanager::start(&config.mesh.otlp_http_listen, &config.mesh.clusters[0].ingest_token_file);
+    let config = run
+        .until("the gateway runs", TIMEOUT, async || {
+            run.process("gateway").and(run.config())
+        })
+        .await;
+    let mut alertmanager = Alertmanager::start(
+        &config.mesh.otlp_http_listen,
+        &config.mesh.clusters[0].ingest_token_file,
+    );
     let (starts, ends) = (time("now"), time("+10 minutes"));
-    run.until("the alert is taken", TIMEOUT, async || alertmanager.send_alert(&starts, &ends).await).await;
+    run.until("the alert is taken", TIMEOUT, async || {
+        alertmanager.send_alert(&starts, &ends).await
+    })
+    .await;
     let open = async || Some(on_cart(&run, "open")).filter(|ids| !ids.is_empty());
-    let first = run.until("the alert opens an incident", TIMEOUT, open).await;
+    let first = run
+        .until("the alert opens an incident", TIMEOUT, open)
+        .await;
     assert_eq!(first.len(), 1, "{first:?}");
 
     alertmanager.restart();
-    run.until("the alert is taken again", TIMEOUT, async || alertmanager.send_alert(&starts, &ends).await).await;
+    run.until("the alert is taken again", TIMEOUT, async || {
+        alertmanager.send_alert(&starts, &ends).await
+    })
+    .await;
     for part in ["gateway", "agents"] {
         kill(Pid::from_raw(run.process(part).unwrap()), Signal::SIGKILL).unwrap();
     }
     // A new agent assigns new incident ids.
-    let again = async || on_cart(&run, "open").into_iter().find(|id| !first.contains(id));
-    let second = run.until("the new agent knows of the alert", TIMEOUT, again).await;
+    let again = async || {
+        on_cart(&run, "open")
+            .into_iter()
+            .find(|id| !first.contains(id))
+    };
+    let second = run
+        .until("the new agent knows of the alert", TIMEOUT, again)
+        .await;
 
-    alertmanager.send_alert(&starts, &time("now")).await.unwrap();
+    alertmanager
+        .send_alert(&starts, &time("now"))
+        .await
+        .unwrap();
     let is_over = async || on_cart(&run, "resolved").contains(&second).then_some(());
-    run.until("the resolved alert ends the incident", TIMEOUT, is_over).await;
-    assert_eq!(on_cart(&run, "open").iter().filter(|id| !first.contains(id)).count(), 0, "it was opened once");
+    run.until("the resolved alert ends the incident", TIMEOUT, is_over)
+        .await;
+    assert_eq!(
+        on_cart(&run, "open")
+            .iter()
+            .filter(|id| !first.contains(id))
+            .count(),
+        0,
+        "it was opened once"
+    );
 }

@@ -14,7 +14,11 @@ fn validate(text: &str) -> Output {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("picket.yaml");
     std::fs::write(&file, text).unwrap();
-    picket().args(["config", "validate"]).arg(&file).output().unwrap()
+    picket()
+        .args(["config", "validate"])
+        .arg(&file)
+        .output()
+        .unwrap()
 }
 
 fn error(out: &Output) -> String {
@@ -23,7 +27,11 @@ fn error(out: &Output) -> String {
 
 #[test]
 fn reference_configuration_is_valid() {
-    let out = picket().args(["config", "validate"]).arg(reference()).output().unwrap();
+    let out = picket()
+        .args(["config", "validate"])
+        .arg(reference())
+        .output()
+        .unwrap();
     assert!(out.status.success(), "{}", error(&out));
 }
 
@@ -31,44 +39,98 @@ fn reference_configuration_is_valid() {
 fn rejects_config_that_violates_invariant() {
     let text = std::fs::read_to_string(reference()).unwrap();
     for (right, wrong, key) in [
-        ("auto_rollback_on_degradation: true", "auto_rollback_on_degradation: false", "auto_rollback_on_degradation"),
+        (
+            "auto_rollback_on_degradation: true",
+            "auto_rollback_on_degradation: false",
+            "auto_rollback_on_degradation",
+        ),
         ("idempotency: true", "idempotency: false", "idempotency"),
-        ("violation_limit: 0", "violation_limit: 2", "violation_limit"),
-        ("approval_required_for_severity: [1, 2]", "approval_required_for_severity: [1]", "approval_required_for_severity"),
-        ("max_fleet_restart_ratio: 0.10", "max_fleet_restart_ratio: 0.26", "max_fleet_restart_ratio"),
+        (
+            "violation_limit: 0",
+            "violation_limit: 2",
+            "violation_limit",
+        ),
+        (
+            "approval_required_for_severity: [1, 2]",
+            "approval_required_for_severity: [1]",
+            "approval_required_for_severity",
+        ),
+        (
+            "max_fleet_restart_ratio: 0.10",
+            "max_fleet_restart_ratio: 0.26",
+            "max_fleet_restart_ratio",
+        ),
     ] {
         assert!(text.contains(right));
         let out = validate(&text.replace(right, wrong));
         let printed = error(&out);
         assert_eq!(out.status.code(), Some(1), "{wrong}");
         let expected = text.lines().position(|l| l.contains(right)).unwrap() + 1;
-        assert!(printed.contains(key) && printed.contains(&format!(":{expected}:")), "{wrong}: {printed}");
+        assert!(
+            printed.contains(key) && printed.contains(&format!(":{expected}:")),
+            "{wrong}: {printed}"
+        );
     }
 }
 
 #[test]
 fn unknown_key_reports_line_and_suggestion() {
-    let text = std::fs::read_to_string(reference()).unwrap().replace("idempotency", "idempotencey");
+    let text = std::fs::read_to_string(reference())
+        .unwrap()
+        .replace("idempotency", "idempotencey");
     let out = validate(&text);
     assert_eq!(out.status.code(), Some(1));
-    let line = text.lines().position(|l| l.contains("idempotencey")).unwrap() + 1;
-    assert!(error(&out).contains(&format!("line {line}")) && error(&out).contains("nearest known key is `idempotency`"), "{}", error(&out));
+    let line = text
+        .lines()
+        .position(|l| l.contains("idempotencey"))
+        .unwrap()
+        + 1;
+    assert!(
+        error(&out).contains(&format!("line {line}"))
+            && error(&out).contains("nearest known key is `idempotency`"),
+        "{}",
+        error(&out)
+    );
 }
 
 #[test]
 fn bad_usage_exits_with_two_and_a_missing_file_with_one() {
-    assert_eq!(picket().arg("frobnicate").output().unwrap().status.code(), Some(2));
-    let out = picket().args(["--config", "/nonexistent.yaml", "gateway"]).output().unwrap();
+    assert_eq!(
+        picket().arg("frobnicate").output().unwrap().status.code(),
+        Some(2)
+    );
+    let out = picket()
+        .args(["--config", "/nonexistent.yaml", "gateway"])
+        .output()
+        .unwrap();
     assert_eq!(out.status.code(), Some(1));
     assert!(error(&out).contains("/nonexistent.yaml"), "{}", error(&out));
 }
 
 #[test]
 fn searches_knowledge_base() {
-    let out = picket().args(["kb", "search", "--json", "--top", "3", "container", "killed", "for", "memory"]).output().unwrap();
+    let out = picket()
+        .args([
+            "kb",
+            "search",
+            "--json",
+            "--top",
+            "3",
+            "container",
+            "killed",
+            "for",
+            "memory",
+        ])
+        .output()
+        .unwrap();
     assert!(out.status.success(), "{}", error(&out));
     let found: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
-    let causes: Vec<_> = found.as_array().unwrap().iter().filter_map(|p| p["cause"].as_str()).collect();
+    let causes: Vec<_> = found
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter_map(|p| p["cause"].as_str())
+        .collect();
     assert!(causes.iter().any(|c| c.starts_with("memory")), "{found:#}");
 }
 
@@ -76,35 +138,99 @@ fn searches_knowledge_base() {
 #[test]
 fn compose_file_matches_binary() {
     let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy");
-    let out = picket().args(["config", "validate"]).arg(deploy.join("picket.yaml")).output().unwrap();
+    let out = picket()
+        .args(["config", "validate"])
+        .arg(deploy.join("picket.yaml"))
+        .output()
+        .unwrap();
     assert!(out.status.success(), "{}", error(&out));
-    let config: Config = serde_saphyr::from_str(&std::fs::read_to_string(deploy.join("picket.yaml")).unwrap()).unwrap();
-    let compose: serde_json::Value = serde_saphyr::from_str(&std::fs::read_to_string(deploy.join("compose.yaml")).unwrap()).unwrap();
+    let config: Config =
+        serde_saphyr::from_str(&std::fs::read_to_string(deploy.join("picket.yaml")).unwrap())
+            .unwrap();
+    let compose: serde_json::Value =
+        serde_saphyr::from_str(&std::fs::read_to_string(deploy.join("compose.yaml")).unwrap())
+            .unwrap();
     let mut roles = BTreeMap::new();
-    for (name, service) in compose["services"].as_object().unwrap().iter().filter(|(name, _)| *name != "nats") {
-        let args: Vec<_> = service["command"].as_array().unwrap().iter().map(|a| a.as_str().unwrap()).collect();
+    for (name, service) in compose["services"]
+        .as_object()
+        .unwrap()
+        .iter()
+        .filter(|(name, _)| *name != "nats")
+    {
+        let args: Vec<_> = service["command"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|a| a.as_str().unwrap())
+            .collect();
         // If the arguments are valid, the command fails only because the configuration is missing.
-        let out = picket().env("PICKET_CONFIG", "/nonexistent.yaml").args(&args).output().unwrap();
-        assert!(out.status.code() == Some(1) && error(&out).contains("/nonexistent.yaml"), "{name}: {}", error(&out));
+        let out = picket()
+            .env("PICKET_CONFIG", "/nonexistent.yaml")
+            .args(&args)
+            .output()
+            .unwrap();
+        assert!(
+            out.status.code() == Some(1) && error(&out).contains("/nonexistent.yaml"),
+            "{name}: {}",
+            error(&out)
+        );
         match args[..] {
             ["coordinator", "--id", id] => {
                 let address = &config.mesh.coordinators[&id.parse::<u64>().unwrap()];
-                assert_eq!(address.split(':').next(), Some(name.as_str()), "node {id} is reached by its container's name");
+                assert_eq!(
+                    address.split(':').next(),
+                    Some(name.as_str()),
+                    "node {id} is reached by its container's name"
+                );
             }
-            [_, "--cluster", cluster] => assert!(config.mesh.clusters.iter().any(|c| c.name == cluster), "{name}"),
+            [_, "--cluster", cluster] => assert!(
+                config.mesh.clusters.iter().any(|c| c.name == cluster),
+                "{name}"
+            ),
             _ => {}
         }
         *roles.entry(args[0].to_owned()).or_insert(0) += 1;
     }
-    let expected = [("actuator", 1), ("agent", 3), ("coordinator", 3), ("dashboard", 1), ("gateway", 1), ("observer", 1)];
-    assert_eq!(roles, expected.map(|(role, count)| (role.to_owned(), count)).into());
+    let expected = [
+        ("actuator", 1),
+        ("agent", 3),
+        ("coordinator", 3),
+        ("dashboard", 1),
+        ("gateway", 1),
+        ("observer", 1),
+    ];
+    assert_eq!(
+        roles,
+        expected
+            .map(|(role, count)| (role.to_owned(), count))
+            .into()
+    );
     // The commands at the top of the compose file create all certificates that its roles need.
     let pki = tempfile::tempdir().unwrap();
     let dir = pki.path().join("pki");
-    let hosts: Vec<_> = config.mesh.coordinators.values().map(|a| a.split(':').next().unwrap()).collect();
-    let out = picket().args(["pki", "init"]).arg(&dir).args(["--clusters", "main", "--hosts", &hosts.join(",")]).output().unwrap();
+    let hosts: Vec<_> = config
+        .mesh
+        .coordinators
+        .values()
+        .map(|a| a.split(':').next().unwrap())
+        .collect();
+    let out = picket()
+        .args(["pki", "init"])
+        .arg(&dir)
+        .args(["--clusters", "main", "--hosts", &hosts.join(",")])
+        .output()
+        .unwrap();
     assert!(out.status.success(), "{}", error(&out));
-    for name in ["ca", "node-1", "node-3", "agent-finops", "observer-main", "actuator-main", "dashboard", "human-operator"] {
+    for name in [
+        "ca",
+        "node-1",
+        "node-3",
+        "agent-finops",
+        "observer-main",
+        "actuator-main",
+        "dashboard",
+        "human-operator",
+    ] {
         assert!(dir.join(format!("{name}.pem")).exists(), "{name}.pem");
     }
 }
@@ -112,9 +238,17 @@ fn compose_file_matches_binary() {
 #[test]
 fn unknown_scenario_lists_valid_ones() {
     for command in [&["demo"][..], &["eval", "scenarios"]] {
-        let out = picket().args(command).args(["--scenario", "chaos"]).output().unwrap();
+        let out = picket()
+            .args(command)
+            .args(["--scenario", "chaos"])
+            .output()
+            .unwrap();
         assert_eq!(out.status.code(), Some(2));
-        assert!(error(&out).contains("chaos") && error(&out).contains("earn"), "{}", error(&out));
+        assert!(
+            error(&out).contains("chaos") && error(&out).contains("earn"),
+            "{}",
+            error(&out)
+        );
     }
 }
 
@@ -123,12 +257,19 @@ fn lab_commands_have_help() {
     let listed = picket().arg("--help").output().unwrap();
     let listed = String::from_utf8_lossy(&listed.stdout);
     for command in ["demo", "eval", "bench", "sim"] {
-        assert!(listed.contains(&format!("\n  {command} ")), "{command}: {listed}");
+        assert!(
+            listed.contains(&format!("\n  {command} ")),
+            "{command}: {listed}"
+        );
     }
     for args in [["demo", "--help"], ["help", "demo"]] {
         let out = picket().args(args).output().unwrap();
         let printed = String::from_utf8_lossy(&out.stdout);
-        assert!(printed.contains("Usage: picket demo") && printed.contains("--scenario"), "{args:?}: {printed}{}", error(&out));
+        assert!(
+            printed.contains("Usage: picket demo") && printed.contains("--scenario"),
+            "{args:?}: {printed}{}",
+            error(&out)
+        );
     }
 }
 
@@ -138,9 +279,17 @@ fn missing_lab_binary_prints_install_hint() {
     let folder = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
     let alone = folder.path().join("picket");
     std::fs::hard_link(program, &alone).unwrap();
-    let out = Command::new(alone).env("PATH", folder.path()).args(["sim", "mesh", "--seeds", "1"]).output().unwrap();
+    let out = Command::new(alone)
+        .env("PATH", folder.path())
+        .args(["sim", "mesh", "--seeds", "1"])
+        .output()
+        .unwrap();
     assert_eq!(out.status.code(), Some(1));
-    assert!(error(&out).contains("`cargo install --path loadtest/lab` installs it"), "{}", error(&out));
+    assert!(
+        error(&out).contains("`cargo install --path loadtest/lab` installs it"),
+        "{}",
+        error(&out)
+    );
 }
 
 #[test]
@@ -153,28 +302,59 @@ fn doctor_reports_failures_with_advice() {
         pki = folder.path().join("pki").display()
     );
     std::fs::write(&file, text).unwrap();
-    let out = picket().arg("--config").arg(&file).args(["doctor", "--json"]).output().unwrap();
+    let out = picket()
+        .arg("--config")
+        .arg(&file)
+        .args(["doctor", "--json"])
+        .output()
+        .unwrap();
     assert_eq!(out.status.code(), Some(1), "{}", error(&out));
     let report: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
     assert_eq!(report["ok"], false);
-    for (name, advice) in [("certificates", "pki init"), ("coordinator 1", "coordinator --id 1"), ("bus", "nats-server")] {
-        let check = report["checks"].as_array().unwrap().iter().find(|check| check["name"] == name).expect(name);
-        assert!(check["status"] == "failed" && check["advice"].as_str().unwrap().contains(advice), "{check:#}");
+    for (name, advice) in [
+        ("certificates", "pki init"),
+        ("coordinator 1", "coordinator --id 1"),
+        ("bus", "nats-server"),
+    ] {
+        let check = report["checks"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|check| check["name"] == name)
+            .expect(name);
+        assert!(
+            check["status"] == "failed" && check["advice"].as_str().unwrap().contains(advice),
+            "{check:#}"
+        );
     }
-    let out = picket().arg("--config").arg(&file).arg("doctor").output().unwrap();
+    let out = picket()
+        .arg("--config")
+        .arg(&file)
+        .arg("doctor")
+        .output()
+        .unwrap();
     let printed = String::from_utf8_lossy(&out.stdout).into_owned();
-    assert!(printed.contains("FAILED") && printed.contains("What to do:"), "{printed}");
+    assert!(
+        printed.contains("FAILED") && printed.contains("What to do:"),
+        "{printed}"
+    );
 }
 
 #[test]
 fn closed_pipe_is_not_an_error() {
-    let mut child = picket().arg("openapi").stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = picket()
+        .arg("openapi")
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     drop(child.stdout.take());
     let out = child.wait_with_output().unwrap();
     assert_eq!(error(&out), "");
 }
 
-/// Runs a command on a test case in the folder that `PICKET_DATA` names. The case's `note.txt` describes the correct result.
+/// Runs a command on a test case in the folder that `PICKET_DATA` names. The case's `note.txt`
+/// describes the correct result.
 fn on_case(args: &[&str], case: &str) -> Output {
     let folder = std::env::var_os("PICKET_DATA").expect("PICKET_DATA names the folder of the data");
     let file = PathBuf::from(folder).join("cases").join(case);
@@ -186,12 +366,22 @@ fn on_case(args: &[&str], case: &str) -> Output {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn rejects_invalid_freeze_with_line() {
     for (case, named) in [
-        ("08-freeze-for-an-empty-namespace/policy.yaml", &["line 7: `namespace`"][..]),
-        ("09-freeze-in-local-time/policy.yaml", &["line 7: `timezone`", "line 7: `from`", "in UTC"]),
+        (
+            "08-freeze-for-an-empty-namespace/policy.yaml",
+            &["line 7: `namespace`"][..],
+        ),
+        (
+            "09-freeze-in-local-time/policy.yaml",
+            &["line 7: `timezone`", "line 7: `from`", "in UTC"],
+        ),
     ] {
         let out = on_case(&["policy", "check"], case);
         assert_eq!(out.status.code(), Some(1));
-        assert!(named.iter().all(|named| error(&out).contains(named)), "{case}: {}", error(&out));
+        assert!(
+            named.iter().all(|named| error(&out).contains(named)),
+            "{case}: {}",
+            error(&out)
+        );
     }
 }
 
@@ -199,11 +389,21 @@ fn rejects_invalid_freeze_with_line() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reads_policies_and_rules_in_any_encoding() {
     for (case, shown) in [
-        ("18-policy-saved-by-powershell/policy.json", "a policy with 0 caps"),
-        ("20-rules-saved-with-a-mark/sre.cedar", "1 valid rules: may-act"),
+        (
+            "18-policy-saved-by-powershell/policy.json",
+            "a policy with 0 caps",
+        ),
+        (
+            "20-rules-saved-with-a-mark/sre.cedar",
+            "1 valid rules: may-act",
+        ),
     ] {
         let out = on_case(&["policy", "check"], case);
-        assert!(String::from_utf8_lossy(&out.stdout).contains(shown), "{case}: {}", error(&out));
+        assert!(
+            String::from_utf8_lossy(&out.stdout).contains(shown),
+            "{case}: {}",
+            error(&out)
+        );
     }
 }
 
@@ -211,9 +411,17 @@ fn reads_policies_and_rules_in_any_encoding() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn replays_spreadsheet_export() {
     let _mesh_guard = crate::run::lock_mesh();
-    let out = on_case(&["replay", "--json"], "15-measurements-from-a-spreadsheet/queue.csv");
-    let found: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap_or_else(|_| panic!("{}", error(&out)));
-    assert_eq!((&found["recordings"], &found["points"]), (&1.into(), &2.into()), "{found}");
+    let out = on_case(
+        &["replay", "--json"],
+        "15-measurements-from-a-spreadsheet/queue.csv",
+    );
+    let found: serde_json::Value =
+        serde_json::from_slice(&out.stdout).unwrap_or_else(|_| panic!("{}", error(&out)));
+    assert_eq!(
+        (&found["recordings"], &found["points"]),
+        (&1.into(), &2.into()),
+        "{found}"
+    );
 }
 
 #[test]
@@ -229,7 +437,11 @@ fn bash_completes_subcommands() {
         COMP_WORDS=(picket incident adj) COMP_CWORD=2
         _picket picket adj incident
         echo "${COMPREPLY[@]}""#;
-    let output = std::process::Command::new("bash").args(["-c", script]).arg(picket().get_program()).output().unwrap();
+    let output = std::process::Command::new("bash")
+        .args(["-c", script])
+        .arg(picket().get_program())
+        .output()
+        .unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), "adjudicate\n");
 }
 
@@ -238,7 +450,18 @@ fn demo_leaves_a_folder_with_other_files_alone() {
     let folder = tempfile::tempdir().unwrap();
     let notes = folder.path().join("notes.txt");
     std::fs::write(&notes, "important").unwrap();
-    let output = picket().args(["demo", "--seconds", "60", "--listen", "127.0.0.1:0", "--dir"]).arg(folder.path()).output().unwrap();
+    let output = picket()
+        .args([
+            "demo",
+            "--seconds",
+            "60",
+            "--listen",
+            "127.0.0.1:0",
+            "--dir",
+        ])
+        .arg(folder.path())
+        .output()
+        .unwrap();
     let message = String::from_utf8_lossy(&output.stderr);
     assert!(message.contains("choose an empty folder"), "{message}");
     assert!(notes.exists());

@@ -18,8 +18,16 @@ struct Nodes {
 
 impl Nodes {
     fn new() -> Self {
-        let nodes = Self { folder: tempfile::tempdir().unwrap(), ports: BTreeMap::new(), running: BTreeMap::new() };
-        let made = picket().args(["pki", "init", "--clusters", "east"]).arg(nodes.path("pki")).output().unwrap();
+        let nodes = Self {
+            folder: tempfile::tempdir().unwrap(),
+            ports: BTreeMap::new(),
+            running: BTreeMap::new(),
+        };
+        let made = picket()
+            .args(["pki", "init", "--clusters", "east"])
+            .arg(nodes.path("pki"))
+            .output()
+            .unwrap();
         assert!(made.status.success(), "{}", error(&made));
         nodes
     }
@@ -29,23 +37,37 @@ impl Nodes {
     }
 
     fn address(&mut self, id: u64) -> String {
-        format!("127.0.0.1:{}", self.ports.entry(id).or_insert_with(free_port))
+        format!(
+            "127.0.0.1:{}",
+            self.ports.entry(id).or_insert_with(free_port)
+        )
     }
 
     /// Writes a configuration with these nodes.
     fn config(&mut self, ids: &[u64]) -> PathBuf {
-        let list: Vec<_> = ids.iter().map(|id| format!("{id}: \"{}\"", self.address(*id))).collect();
+        let list: Vec<_> = ids
+            .iter()
+            .map(|id| format!("{id}: \"{}\"", self.address(*id)))
+            .collect();
         let names: Vec<_> = ids.iter().map(u64::to_string).collect();
         let file = self.path(&format!("picket-{}.yaml", names.join("-")));
         let (pki, data) = (self.path("pki"), self.path("data"));
-        let text =
-            format!("mesh:\n  pki_dir: {}\n  data_dir: {}\n  coordinators: {{ {} }}\n", pki.display(), data.display(), list.join(", "));
+        let text = format!(
+            "mesh:\n  pki_dir: {}\n  data_dir: {}\n  coordinators: {{ {} }}\n",
+            pki.display(),
+            data.display(),
+            list.join(", ")
+        );
         std::fs::write(&file, text).unwrap();
         file
     }
 
     fn start(&mut self, config: &Path, id: u64, more: &[&str]) {
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(self.path(&format!("node-{id}.log"))).unwrap();
+        let log = std::fs::OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(self.path(&format!("node-{id}.log")))
+            .unwrap();
         let child = picket()
             .arg("--config")
             .arg(config)
@@ -75,7 +97,8 @@ impl Drop for Nodes {
         }
         if std::thread::panicking() {
             for id in self.ports.keys() {
-                let log = std::fs::read_to_string(self.path(&format!("node-{id}.log"))).unwrap_or_default();
+                let log = std::fs::read_to_string(self.path(&format!("node-{id}.log")))
+                    .unwrap_or_default();
                 eprintln!("node {id}:\n{log}");
             }
         }
@@ -87,7 +110,12 @@ fn error(out: &Output) -> String {
 }
 
 fn run(config: &Path, args: &[&str]) -> Output {
-    picket().arg("--config").arg(config).args(args).output().unwrap()
+    picket()
+        .arg("--config")
+        .arg(config)
+        .args(args)
+        .output()
+        .unwrap()
 }
 
 fn stdout_of(config: &Path, args: &[&str]) -> String {
@@ -104,9 +132,21 @@ fn json(config: &Path, args: &[&str]) -> Value {
 /// Returns the error message of a command that must fail.
 fn refused(config: &Path, args: &[&str]) -> String {
     let out = run(config, args);
-    assert_eq!(out.status.code(), Some(1), "{args:?}: {}", String::from_utf8_lossy(&out.stdout));
+    assert_eq!(
+        out.status.code(),
+        Some(1),
+        "{args:?}: {}",
+        String::from_utf8_lossy(&out.stdout)
+    );
     let printed = error(&out);
-    assert_eq!(printed.lines().filter(|l| l.starts_with("picket: ")).count(), 1, "one line: {printed}");
+    assert_eq!(
+        printed
+            .lines()
+            .filter(|l| l.starts_with("picket: "))
+            .count(),
+        1,
+        "one line: {printed}"
+    );
     printed
 }
 
@@ -123,11 +163,17 @@ fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
 
 fn voters(view: &Value) -> Vec<u64> {
     let members = view["members"].as_array().unwrap();
-    members.iter().filter(|m| m["role"] == "voter").map(|m| m["id"].as_u64().unwrap()).collect()
+    members
+        .iter()
+        .filter(|m| m["role"] == "voter")
+        .map(|m| m["id"].as_u64().unwrap())
+        .collect()
 }
 
 fn token(held: &Value, scope: &str) -> u64 {
-    held["tokens"][scope].as_u64().unwrap_or_else(|| panic!("no token of {scope} in {held}"))
+    held["tokens"][scope]
+        .as_u64()
+        .unwrap_or_else(|| panic!("no token of {scope} in {held}"))
 }
 
 #[test]
@@ -146,15 +192,73 @@ fn manages_backs_up_and_restores_group() {
     assert_eq!(voters(&view), [1, 2, 3]);
 
     // Leases for other automation.
-    let held = json(&config, &["lease", "acquire", "ext:repository/site", "ns:east/shop", "--ttl", "10m", "--json"]);
+    let held = json(
+        &config,
+        &[
+            "lease",
+            "acquire",
+            "ext:repository/site",
+            "ns:east/shop",
+            "--ttl",
+            "10m",
+            "--json",
+        ],
+    );
     let first = token(&held, "ext:repository/site");
     assert!(refused(&config, &["lease", "acquire", "ns:east/shop"]).contains("is held by"));
-    assert!(refused(&config, &["lease", "queue", "ns:east/shop", "--timeout", "1s"]).contains("requests ahead"));
-    json(&config, &["lease", "renew", "ext:repository/site", "--token", &first.to_string(), "--ttl", "20m", "--json"]);
-    assert!(refused(&config, &["lease", "release", "ns:east/shop", "--token", "0"]).contains("does not hold"));
-    json(&config, &["lease", "release", "ext:repository/site", "--token", &first.to_string(), "--json"]);
-    let again =
-        json(&config, &["lease", "queue", "ns:east/shop", "--priority", "containment", "--ttl", "10m", "--timeout", "30s", "--json"]);
+    assert!(
+        refused(
+            &config,
+            &["lease", "queue", "ns:east/shop", "--timeout", "1s"]
+        )
+        .contains("requests ahead")
+    );
+    json(
+        &config,
+        &[
+            "lease",
+            "renew",
+            "ext:repository/site",
+            "--token",
+            &first.to_string(),
+            "--ttl",
+            "20m",
+            "--json",
+        ],
+    );
+    assert!(
+        refused(
+            &config,
+            &["lease", "release", "ns:east/shop", "--token", "0"]
+        )
+        .contains("does not hold")
+    );
+    json(
+        &config,
+        &[
+            "lease",
+            "release",
+            "ext:repository/site",
+            "--token",
+            &first.to_string(),
+            "--json",
+        ],
+    );
+    let again = json(
+        &config,
+        &[
+            "lease",
+            "queue",
+            "ns:east/shop",
+            "--priority",
+            "containment",
+            "--ttl",
+            "10m",
+            "--timeout",
+            "30s",
+            "--json",
+        ],
+    );
     let second = token(&again, "ns:east/shop");
     assert!(second > first);
 
@@ -165,27 +269,68 @@ fn manages_backs_up_and_restores_group() {
     let file = nodes.path("policy.json");
     std::fs::write(&file, policy.to_string()).unwrap();
     let file = file.to_str().unwrap();
-    assert_eq!(json(&config, &["policy", "check", file, "--json"])["caps"][0]["at_most"], "observe");
+    assert_eq!(
+        json(&config, &["policy", "check", file, "--json"])["caps"][0]["at_most"],
+        "observe"
+    );
     let set = json(&config, &["policy", "set", file, "--json"]);
-    assert_eq!((set["version"].as_u64(), set["caps"][0]["namespace"].as_str()), (Some(1), Some("pay")));
+    assert_eq!(
+        (
+            set["version"].as_u64(),
+            set["caps"][0]["namespace"].as_str()
+        ),
+        (Some(1), Some("pay"))
+    );
     assert!(refused(&config, &["policy", "set", file]).contains("look again"));
 
     // Restarting the evidence, and retiring a cluster.
-    assert_eq!(json(&config, &["phase", "restart", "sre", "--why", "another model", "--json"])["restarted"], "sre");
-    assert!(refused(&config, &["cluster", "retire", "west", "--why", "sold"]).contains("not known"));
+    assert_eq!(
+        json(
+            &config,
+            &[
+                "phase",
+                "restart",
+                "sre",
+                "--why",
+                "another model",
+                "--json"
+            ]
+        )["restarted"],
+        "sre"
+    );
+    assert!(
+        refused(&config, &["cluster", "retire", "west", "--why", "sold"]).contains("not known")
+    );
 
     // A new node gets a certificate of the same CA and replaces another node.
     let pki = nodes.path("pki");
-    let issued = picket().args(["pki", "issue"]).arg(&pki).arg("node:4").output().unwrap();
+    let issued = picket()
+        .args(["pki", "issue"])
+        .arg(&pki)
+        .arg("node:4")
+        .output()
+        .unwrap();
     assert!(issued.status.success(), "{}", error(&issued));
-    let issued = picket().args(["pki", "issue"]).arg(&pki).arg("node:4").output().unwrap();
-    assert!(error(&issued).contains("exists already"), "{}", error(&issued));
+    let issued = picket()
+        .args(["pki", "issue"])
+        .arg(&pki)
+        .arg("node:4")
+        .output()
+        .unwrap();
+    assert!(
+        error(&issued).contains("exists already"),
+        "{}",
+        error(&issued)
+    );
     let later = nodes.config(&[1, 2, 4]);
     nodes.start(&later, 4, &["--join"]);
     let at = nodes.address(4);
     assert!(refused(&config, &["member", "promote", "4"]).contains("no member"));
     let view = json(&config, &["member", "replace", "3", "4", &at, "--json"]);
-    assert_eq!((voters(&view), view["removed"].clone()), (vec![1, 2, 4], serde_json::json!([3])));
+    assert_eq!(
+        (voters(&view), view["removed"].clone()),
+        (vec![1, 2, 4], serde_json::json!([3]))
+    );
     nodes.kill(3);
     let at = nodes.address(3);
     assert!(refused(&later, &["member", "add", "3", &at]).contains("never used twice"));
@@ -193,7 +338,9 @@ fn manages_backs_up_and_restores_group() {
     assert_eq!(view["leader"], 4);
     let listed = stdout_of(&later, &["member", "ls"]);
     assert!(
-        listed.contains("leader") && listed.contains("human:operator") && listed.contains("removed, never to be used again: 3"),
+        listed.contains("leader")
+            && listed.contains("human:operator")
+            && listed.contains("removed, never to be used again: 3"),
         "{listed}"
     );
 
@@ -203,7 +350,13 @@ fn manages_backs_up_and_restores_group() {
     let backup = backup.to_str().unwrap();
     let kept = json(&later, &["backup", backup, "--json"]);
     assert_eq!(kept["head"]["taken_by"], "human:operator");
-    let third = token(&json(&later, &["lease", "acquire", "ext:repository/late", "--json"]), "ext:repository/late");
+    let third = token(
+        &json(
+            &later,
+            &["lease", "acquire", "ext:repository/late", "--json"],
+        ),
+        "ext:repository/late",
+    );
     for id in [1, 2, 4] {
         nodes.kill(id);
     }
@@ -211,19 +364,52 @@ fn manages_backs_up_and_restores_group() {
     // The backup is restored to a single node with a new id.
     let restored = nodes.config(&[5]);
     let fresh = nodes.path("fresh");
-    assert!(refused(&later, &["restore", backup, "--id", "1", "--data-dir", fresh.to_str().unwrap()]).contains("never used"));
-    let issued = picket().args(["pki", "issue"]).arg(&pki).arg("node:5").output().unwrap();
+    assert!(
+        refused(
+            &later,
+            &[
+                "restore",
+                backup,
+                "--id",
+                "1",
+                "--data-dir",
+                fresh.to_str().unwrap()
+            ]
+        )
+        .contains("never used")
+    );
+    let issued = picket()
+        .args(["pki", "issue"])
+        .arg(&pki)
+        .arg("node:5")
+        .output()
+        .unwrap();
     assert!(issued.status.success(), "{}", error(&issued));
     let key_before = std::fs::read_to_string(pki.join("permit-verify.pub")).unwrap();
     let damaged = nodes.path("damaged.backup");
     std::fs::write(&damaged, &std::fs::read(backup).unwrap()[..1000]).unwrap();
-    let printed = refused(&restored, &["restore", damaged.to_str().unwrap(), "--id", "5"]);
-    assert!(printed.contains("damaged at byte") && printed.contains("use another backup"), "{printed}");
+    let printed = refused(
+        &restored,
+        &["restore", damaged.to_str().unwrap(), "--id", "5"],
+    );
+    assert!(
+        printed.contains("damaged at byte") && printed.contains("use another backup"),
+        "{printed}"
+    );
     let foreign = refused(&restored, &["restore", file, "--id", "5"]);
     assert!(foreign.contains("is no backup"), "{foreign}");
     let founded = json(&restored, &["restore", backup, "--id", "5", "--json"]);
-    assert_eq!((founded["restore_epoch"].as_u64(), founded["is_permit_key_new"].as_bool()), (Some(1), Some(true)));
-    assert_ne!(std::fs::read_to_string(pki.join("permit-verify.pub")).unwrap(), key_before);
+    assert_eq!(
+        (
+            founded["restore_epoch"].as_u64(),
+            founded["is_permit_key_new"].as_bool()
+        ),
+        (Some(1), Some(true))
+    );
+    assert_ne!(
+        std::fs::read_to_string(pki.join("permit-verify.pub")).unwrap(),
+        key_before
+    );
     assert!(refused(&restored, &["restore", backup, "--id", "5"]).contains("not empty"));
     nodes.start(&restored, 5, &[]);
     let status = eventually("the restored node answers", || {
@@ -232,11 +418,32 @@ fn manages_backs_up_and_restores_group() {
     });
     assert_eq!(status["restore_epoch"], 1);
     assert!(stdout_of(&restored, &["restore", "status"]).contains("restored by human:operator"));
-    assert!(refused(&restored, &["resume"]).contains("lost life"), "the wait is not over");
-    assert!(refused(&restored, &["restore", "waive", "east", "--why", "lost"]).contains("not known"), "no actuator ever registered");
-    assert!(refused(&restored, &["lease", "acquire", "ext:repository/new"]).contains("restored from a backup"));
-    assert_eq!(json(&restored, &["policy", "show"])["version"], 1, "the policy is restored");
+    assert!(
+        refused(&restored, &["resume"]).contains("lost life"),
+        "the wait is not over"
+    );
+    assert!(
+        refused(&restored, &["restore", "waive", "east", "--why", "lost"]).contains("not known"),
+        "no actuator ever registered"
+    );
+    assert!(
+        refused(&restored, &["lease", "acquire", "ext:repository/new"])
+            .contains("restored from a backup")
+    );
+    assert_eq!(
+        json(&restored, &["policy", "show"])["version"],
+        1,
+        "the policy is restored"
+    );
     let leases = json(&restored, &["lease", "ls", "--json"]);
-    let shop = leases.as_array().unwrap().iter().find(|l| l["scope"] == "ns:east/shop").expect("what was promised is restored");
-    assert!(shop["token"].as_u64().unwrap() > third, "I2, also above what was issued after the backup");
+    let shop = leases
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|l| l["scope"] == "ns:east/shop")
+        .expect("what was promised is restored");
+    assert!(
+        shop["token"].as_u64().unwrap() > third,
+        "I2, also above what was issued after the backup"
+    );
 }

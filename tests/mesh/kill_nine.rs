@@ -29,42 +29,89 @@ async fn survived(seed: u64, victim: &impl AsyncFn(&DemoRun) -> String) -> Optio
     let run = DemoRun::start("one-oom", seed);
     let operator = run.operator().await;
     let permitted = run
-        .until("an act is permitted", Duration::from_secs(120), async || {
-            run.act(&operator).await.filter(|e| e.history.iter().any(|(_, state)| *state == EntryState::Permitted))
-        })
+        .until(
+            "an act is permitted",
+            Duration::from_secs(120),
+            async || {
+                run.act(&operator).await.filter(|e| {
+                    e.history
+                        .iter()
+                        .any(|(_, state)| *state == EntryState::Permitted)
+                })
+            },
+        )
         .await;
     let victim = victim(&run).await;
     run.kill_nine(&victim);
     let ended = run
-        .until("the act ends", Duration::from_secs(120), async || run.act(&operator).await.filter(|e| e.state.is_terminal() || e.paging))
+        .until("the act ends", Duration::from_secs(120), async || {
+            run.act(&operator)
+                .await
+                .filter(|e| e.state.is_terminal() || e.paging)
+        })
         .await;
-    assert_eq!(ended.id, permitted.id, "{victim} was killed: no second act\n{}", run.output_text());
+    assert_eq!(
+        ended.id,
+        permitted.id,
+        "{victim} was killed: no second act\n{}",
+        run.output_text()
+    );
     if let (EntryState::Failed, Some(Report::NoEffect { why })) = (ended.state, &ended.report) {
         println!("seed {seed}: {why}");
         return None;
     }
-    assert_eq!(ended.state, EntryState::Settled, "{victim} was killed\n{}\n{ended:#?}", run.output_text());
+    assert_eq!(
+        ended.state,
+        EntryState::Settled,
+        "{victim} was killed\n{}\n{ended:#?}",
+        run.output_text()
+    );
 
     let acts = operator.entries(100).await.unwrap();
-    let applied = acts.iter().filter(|e| matches!(e.report, Some(Report::Applied { .. }))).count();
+    let applied = acts
+        .iter()
+        .filter(|e| matches!(e.report, Some(Report::Applied { .. })))
+        .count();
     assert_eq!(applied, 1, "{victim} was killed: {acts:#?}");
     let action = ended.work.action();
-    let Remediation::SetMemoryLimit { limit_bytes, .. } = action.remediation else { panic!("{action:?}") };
+    let Remediation::SetMemoryLimit { limit_bytes, .. } = action.remediation else {
+        panic!("{action:?}")
+    };
     let service = &action.service;
-    let path = format!("/apis/apps/v1/namespaces/{}/deployments/{}", service.namespace, service.name);
+    let path = format!(
+        "/apis/apps/v1/namespaces/{}/deployments/{}",
+        service.namespace, service.name
+    );
     let deployment = run.object(service.cluster.as_str(), &path).await;
-    assert_eq!(deployment["metadata"]["annotations"]["picket.dev/action-id"], ended.id.as_str());
-    assert_eq!(deployment["metadata"]["generation"], 2, "made once, written once: {deployment:#}");
-    let limit = deployment["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]["memory"].to_string();
+    assert_eq!(
+        deployment["metadata"]["annotations"]["picket.dev/action-id"],
+        ended.id.as_str()
+    );
+    assert_eq!(
+        deployment["metadata"]["generation"], 2,
+        "made once, written once: {deployment:#}"
+    );
+    let limit =
+        deployment["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]["memory"]
+            .to_string();
     assert!(
-        limit.contains(&limit_bytes.to_string()) || limit.contains(&format!("{}Mi", limit_bytes >> 20)),
+        limit.contains(&limit_bytes.to_string())
+            || limit.contains(&format!("{}Mi", limit_bytes >> 20)),
         "{limit} is not {limit_bytes}"
     );
 
     let verified = run.command(&["audit", "verify"]);
-    assert!(verified.status.success(), "{}", String::from_utf8_lossy(&verified.stderr));
+    assert!(
+        verified.status.success(),
+        "{}",
+        String::from_utf8_lossy(&verified.stderr)
+    );
     let status = operator.status().await.unwrap();
-    assert!(status.violations.values().all(|n| *n == 0), "{:?}", status.violations);
+    assert!(
+        status.violations.values().all(|n| *n == 0),
+        "{:?}",
+        status.violations
+    );
     Some(run)
 }
 
@@ -75,12 +122,18 @@ async fn survives_agent_crash() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_observer_crash() {
-    survive(22, async |run| format!("observer-{}", cluster_of(run).await)).await;
+    survive(22, async |run| {
+        format!("observer-{}", cluster_of(run).await)
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_actuator_crash() {
-    let run = survive(23, async |run| format!("actuator-{}", cluster_of(run).await)).await;
+    let run = survive(23, async |run| {
+        format!("actuator-{}", cluster_of(run).await)
+    })
+    .await;
     stop_raises_the_fences(&run).await;
 }
 
@@ -88,25 +141,69 @@ async fn survives_actuator_crash() {
 /// only then may the status be "stopped".
 async fn stop_raises_the_fences(run: &DemoRun) {
     let operator = run.operator().await;
-    let service = run.act(&operator).await.expect("an act was permitted").work.action().service.clone();
+    let service = run
+        .act(&operator)
+        .await
+        .expect("an act was permitted")
+        .work
+        .action()
+        .service
+        .clone();
     run.kill_nine(&format!("actuator-{}", service.cluster));
     let stopped = run.command(&["stop"]);
     let printed = String::from_utf8_lossy(&stopped.stdout).into_owned();
-    assert!(stopped.status.success() && printed.ends_with("stopped\n"), "{printed}\n{}", run.output_text());
+    assert!(
+        stopped.status.success() && printed.ends_with("stopped\n"),
+        "{printed}\n{}",
+        run.output_text()
+    );
     let stop = operator.status().await.unwrap().stop;
-    assert_eq!((stop.set, stop.stopping, stop.fences_missing.len(), stop.fences_confirmed.len()), (true, false, 0, 2), "{stop:?}");
-    let namespace = run.object(service.cluster.as_str(), &format!("/api/v1/namespaces/{}", service.namespace)).await;
-    assert_eq!(namespace["metadata"]["annotations"]["picket.dev/fencing-token"], stop.fence_token.to_string(), "{namespace:#}");
+    assert_eq!(
+        (
+            stop.set,
+            stop.stopping,
+            stop.fences_missing.len(),
+            stop.fences_confirmed.len()
+        ),
+        (true, false, 0, 2),
+        "{stop:?}"
+    );
+    let namespace = run
+        .object(
+            service.cluster.as_str(),
+            &format!("/api/v1/namespaces/{}", service.namespace),
+        )
+        .await;
+    assert_eq!(
+        namespace["metadata"]["annotations"]["picket.dev/fencing-token"],
+        stop.fence_token.to_string(),
+        "{namespace:#}"
+    );
 }
 
 /// Checks that `picket doctor` reports every part of the configuration as healthy.
 fn assert_doctor_passes(run: &DemoRun) {
     let looked = run.command(&["doctor", "--json"]);
     let report: serde_json::Value = serde_json::from_slice(&looked.stdout).unwrap();
-    assert!(looked.status.success() && report["ok"] == true, "{report:#}");
+    assert!(
+        looked.status.success() && report["ok"] == true,
+        "{report:#}"
+    );
     let checks = report["checks"].as_array().unwrap();
-    let well = |name: &str| checks.iter().any(|check| check["name"] == name && check["status"] == "ok");
-    for name in ["coordinator 1", "coordinator 3", "bus", "east: reading", "east: rights", "east: fencing", "invariants"] {
+    let well = |name: &str| {
+        checks
+            .iter()
+            .any(|check| check["name"] == name && check["status"] == "ok")
+    };
+    for name in [
+        "coordinator 1",
+        "coordinator 3",
+        "bus",
+        "east: reading",
+        "east: rights",
+        "east: fencing",
+        "invariants",
+    ] {
         assert!(well(name), "{name}: {report:#}");
     }
 }
@@ -121,7 +218,12 @@ async fn survives_gateway_crash() {
 async fn survives_leader_crash() {
     survive(25, async |run| {
         let operator = run.operator().await;
-        let leader = operator.status().await.unwrap().leader.expect("it just permitted an act");
+        let leader = operator
+            .status()
+            .await
+            .unwrap()
+            .leader
+            .expect("it just permitted an act");
         format!("coordinator-{leader}")
     })
     .await;
@@ -134,5 +236,12 @@ async fn survives_bus_crash() {
 
 async fn cluster_of(run: &DemoRun) -> String {
     let operator = run.operator().await;
-    run.act(&operator).await.expect("an act was permitted").work.action().service.cluster.to_string()
+    run.act(&operator)
+        .await
+        .expect("an act was permitted")
+        .work
+        .action()
+        .service
+        .cluster
+        .to_string()
 }

@@ -48,15 +48,42 @@ impl Group {
         let everybody: Vec<_> = NODES
             .map(Principal::Node)
             .into_iter()
-            .chain([person(), Principal::Agent(AgentKind::Sre), Principal::Observer(fleet::cluster())])
+            .chain([
+                person(),
+                Principal::Agent(AgentKind::Sre),
+                Principal::Observer(fleet::cluster()),
+            ])
             .collect();
-        pki::init_demo(&folder.path().join("pki"), &everybody, &["127.0.0.1".to_owned()]).unwrap();
-        let addresses: BTreeMap<_, _> = NODES.iter().map(|id| (*id, format!("127.0.0.1:{}", free_port()))).collect();
-        let list: Vec<_> = addresses.iter().map(|(id, address)| format!("{id}: \"{address}\"")).collect();
+        pki::init_demo(
+            &folder.path().join("pki"),
+            &everybody,
+            &["127.0.0.1".to_owned()],
+        )
+        .unwrap();
+        let addresses: BTreeMap<_, _> = NODES
+            .iter()
+            .map(|id| (*id, format!("127.0.0.1:{}", free_port())))
+            .collect();
+        let list: Vec<_> = addresses
+            .iter()
+            .map(|(id, address)| format!("{id}: \"{address}\""))
+            .collect();
         let at = |name: &str| folder.path().join(name).display().to_string();
-        let mesh = format!("mesh:\n  pki_dir: {}\n  data_dir: {}\n  coordinators: {{ {} }}\n", at("pki"), at("data"), list.join(", "));
+        let mesh = format!(
+            "mesh:\n  pki_dir: {}\n  data_dir: {}\n  coordinators: {{ {} }}\n",
+            at("pki"),
+            at("data"),
+            list.join(", ")
+        );
         std::fs::write(at("picket.yaml"), mesh + "timing: { warmup: 1s }\n").unwrap();
-        Self { folder, addresses, running: BTreeMap::new(), entries: BTreeSet::new(), leases: BTreeMap::new(), _mesh_guard: guard }
+        Self {
+            folder,
+            addresses,
+            running: BTreeMap::new(),
+            entries: BTreeSet::new(),
+            leases: BTreeMap::new(),
+            _mesh_guard: guard,
+        }
     }
 
     fn log(&self, id: u64) -> PathBuf {
@@ -70,54 +97,127 @@ impl Group {
             nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM).unwrap();
             before.wait().unwrap();
         }
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(self.log(id)).unwrap();
+        let log = std::fs::OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(self.log(id))
+            .unwrap();
         let mut node = Command::new(program);
-        node.arg("--config").arg(self.folder.path().join("picket.yaml")).args(["coordinator", "--id", &id.to_string()]);
-        let node = node.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
+        node.arg("--config")
+            .arg(self.folder.path().join("picket.yaml"))
+            .args(["coordinator", "--id", &id.to_string()]);
+        let node = node
+            .stdin(Stdio::null())
+            .stdout(log.try_clone().unwrap())
+            .stderr(log)
+            .spawn()
+            .unwrap();
         self.running.insert(id, node);
     }
 
     /// Creates a client that connects only to these nodes.
     fn client(&self, principal: &Principal, nodes: &[u64]) -> CoordinatorClient {
         let addresses = nodes.iter().map(|id| self.addresses[id].clone()).collect();
-        CoordinatorClient::from_pki_dir(&self.folder.path().join("pki"), principal, addresses).unwrap()
+        CoordinatorClient::from_pki_dir(&self.folder.path().join("pki"), principal, addresses)
+            .unwrap()
     }
 
-    /// Sends a request until it is answered. All attempts have the same id, so the request is applied only once.
+    /// Sends a request until it is answered. All attempts have the same id, so the request is
+    /// applied only once.
     async fn submit(&self, principal: &Principal, id: &str, command: Ask) -> Answer {
         let client = self.client(principal, &NODES);
-        eventually(id, async || client.submit(id.into(), command.clone()).await.ok()).await
+        eventually(id, async || {
+            client.submit(id.into(), command.clone()).await.ok()
+        })
+        .await
     }
 
-    /// Sends the requests of an observer, an agent and a person to the current leader. Returns true if the group accepts a command that
-    /// only the newer version supports.
+    /// Sends the requests of an observer, an agent and a person to the current leader. Returns true
+    /// if the group accepts a command that only the newer version supports.
     async fn work(&mut self, turn: usize) -> bool {
-        let (observer, agent) = (Principal::Observer(fleet::cluster()), Principal::Agent(AgentKind::Sre));
-        let Answer::Epoch { epoch } = self.submit(&observer, &format!("register-{turn}"), Ask::Register).await else { panic!("an epoch") };
+        let (observer, agent) = (
+            Principal::Observer(fleet::cluster()),
+            Principal::Agent(AgentKind::Sre),
+        );
+        let Answer::Epoch { epoch } = self
+            .submit(&observer, &format!("register-{turn}"), Ask::Register)
+            .await
+        else {
+            panic!("an epoch")
+        };
         let echo = self.client(&observer, &NODES).status().await.unwrap().now;
-        let facts = ClusterFacts { observer_epoch: epoch, seq: 1, echo, ..fleet::facts(0, 2) };
-        let posted = self.submit(&observer, &format!("facts-{turn}"), Ask::PostFacts { facts: Box::new(facts.clone()) }).await;
+        let facts = ClusterFacts {
+            observer_epoch: epoch,
+            seq: 1,
+            echo,
+            ..fleet::facts(0, 2)
+        };
+        let posted = self
+            .submit(
+                &observer,
+                &format!("facts-{turn}"),
+                Ask::PostFacts {
+                    facts: Box::new(facts.clone()),
+                },
+            )
+            .await;
         assert_eq!(posted, Answer::Done);
-        let changes = ClusterFacts { seq: 2, services: BTreeMap::new(), ..facts };
-        let changes = Ask::PostChanges { facts: Box::new(changes), since: 1, gone: BTreeSet::new() };
+        let changes = ClusterFacts {
+            seq: 2,
+            services: BTreeMap::new(),
+            ..facts
+        };
+        let changes = Ask::PostChanges {
+            facts: Box::new(changes),
+            since: 1,
+            gone: BTreeSet::new(),
+        };
         let client = self.client(&observer, &NODES);
-        let takes_changes =
-            eventually("an answer to changes", async || match client.submit(format!("changes-{turn}").into(), changes.clone()).await {
+        let takes_changes = eventually("an answer to changes", async || {
+            match client
+                .submit(format!("changes-{turn}").into(), changes.clone())
+                .await
+            {
                 Ok(answer) => Some(answer == Answer::Done),
                 Err(PortError::Refused { .. }) => Some(false),
                 Err(_) => None,
-            })
-            .await;
-        let proposal = Box::new(fleet::proposal(AgentKind::Sre, fleet::service(turn), true, turn as u64, echo));
-        match self.submit(&agent, &format!("propose-{turn}"), Ask::Propose { proposal }).await {
+            }
+        })
+        .await;
+        let proposal = Box::new(fleet::proposal(
+            AgentKind::Sre,
+            fleet::service(turn),
+            true,
+            turn as u64,
+            echo,
+        ));
+        match self
+            .submit(
+                &agent,
+                &format!("propose-{turn}"),
+                Ask::Propose { proposal },
+            )
+            .await
+        {
             Answer::Decided { entry, .. } => assert!(self.entries.insert(entry)),
             other => panic!("{other:?}"),
         }
         let scope = Scope::External("repository".into(), turn.to_string());
-        let lease = Ask::AcquireLease { scopes: vec![scope.clone()], ttl_ms: 3_600_000 };
-        match self.submit(&person(), &format!("lease-{turn}"), lease).await {
+        let lease = Ask::AcquireLease {
+            scopes: vec![scope.clone()],
+            ttl_ms: 3_600_000,
+        };
+        match self
+            .submit(&person(), &format!("lease-{turn}"), lease)
+            .await
+        {
             Answer::Leased { tokens, .. } => {
-                assert!(self.leases.values().all(|earlier| *earlier < tokens[&scope]), "I2");
+                assert!(
+                    self.leases
+                        .values()
+                        .all(|earlier| *earlier < tokens[&scope]),
+                    "I2"
+                );
                 self.leases.extend(tokens);
             }
             other => panic!("{other:?}"),
@@ -129,23 +229,47 @@ impl Group {
         let client = self.client(&person(), &[id]);
         let (entries, status) = (client.entries(1000).await?, client.status().await?);
         Ok(Answers {
-            entries: entries.into_iter().map(|entry| (entry.id.clone(), entry)).collect(),
-            leases: status.leases.into_iter().map(|lease| (lease.scope, (lease.holder, lease.token))).collect(),
-            phases: status.phases.into_iter().map(|(agent, phase)| (agent, phase.state.phase)).collect(),
+            entries: entries
+                .into_iter()
+                .map(|entry| (entry.id.clone(), entry))
+                .collect(),
+            leases: status
+                .leases
+                .into_iter()
+                .map(|lease| (lease.scope, (lease.holder, lease.token)))
+                .collect(),
+            phases: status
+                .phases
+                .into_iter()
+                .map(|(agent, phase)| (agent, phase.state.phase))
+                .collect(),
             revision: status.revision,
         })
     }
 
-    /// Waits until all nodes return the same data from their own state, and checks that nothing is lost.
+    /// Waits until all nodes return the same data from their own state, and checks that nothing is
+    /// lost.
     async fn wait_for_agreement(&self) {
         let answers = eventually("all nodes agree", async || {
-            let all = futures::future::try_join_all(NODES.map(|id| self.answers(id))).await.ok()?;
+            let all = futures::future::try_join_all(NODES.map(|id| self.answers(id)))
+                .await
+                .ok()?;
             all.windows(2).all(|pair| pair[0] == pair[1]).then_some(all)
         });
         let answers = answers.await.remove(0);
-        assert!(self.entries.iter().all(|entry| answers.entries.contains_key(entry)), "{:?}", answers.entries.keys());
+        assert!(
+            self.entries
+                .iter()
+                .all(|entry| answers.entries.contains_key(entry)),
+            "{:?}",
+            answers.entries.keys()
+        );
         for (scope, token) in &self.leases {
-            assert_eq!(answers.leases.get(scope).map(|(_, token)| token), Some(token), "{scope:?}");
+            assert_eq!(
+                answers.leases.get(scope).map(|(_, token)| token),
+                Some(token),
+                "{scope:?}"
+            );
         }
         assert_eq!(answers.phases[&AgentKind::Sre], Phase::Autonomous);
     }
@@ -160,7 +284,10 @@ impl Group {
             }
             // The transfer is refused while the new leader is behind, so retry it.
             _ = person
-                .change_members(format!("lead-{id}-{attempt}-{}", rand::random::<u32>()).into(), MemberChange::Transfer { to: Some(id) })
+                .change_members(
+                    format!("lead-{id}-{attempt}-{}", rand::random::<u32>()).into(),
+                    MemberChange::Transfer { to: Some(id) },
+                )
                 .await;
             None
         })
@@ -177,7 +304,10 @@ impl Drop for Group {
         }
         if std::thread::panicking() {
             for id in NODES {
-                eprintln!("node {id}:\n{}", std::fs::read_to_string(self.log(id)).unwrap_or_default());
+                eprintln!(
+                    "node {id}:\n{}",
+                    std::fs::read_to_string(self.log(id)).unwrap_or_default()
+                );
             }
         }
     }
@@ -196,20 +326,28 @@ async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(DEADLINE, asking).await.unwrap_or_else(|_| panic!("not within {DEADLINE:?}: {what}"))
+    tokio::time::timeout(DEADLINE, asking)
+        .await
+        .unwrap_or_else(|_| panic!("not within {DEADLINE:?}: {what}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of an earlier release: PICKET_OLD_BINARY=FILE"]
 async fn rolling_upgrade_loses_nothing() {
     _ = rustls::crypto::ring::default_provider().install_default();
-    let old: OsString = std::env::var_os(OLD).unwrap_or_else(|| panic!("{OLD} names the program of an earlier release"));
+    let old: OsString = std::env::var_os(OLD)
+        .unwrap_or_else(|| panic!("{OLD} names the program of an earlier release"));
     let new = OsStr::new(env!("CARGO_BIN_EXE_picket"));
     let mut group = Group::new();
     for id in NODES {
         group.run(id, &old);
     }
-    let grant = Ask::SetPhase { agent: AgentKind::Sre, phase: Phase::Autonomous, stop_epoch: 0, why: "a test".into() };
+    let grant = Ask::SetPhase {
+        agent: AgentKind::Sre,
+        phase: Phase::Autonomous,
+        stop_epoch: 0,
+        why: "a test".into(),
+    };
     assert_eq!(group.submit(&person(), "grant", grant).await, Answer::Done);
     assert!(!group.work(0).await);
     group.wait_for_agreement().await;
@@ -228,11 +366,20 @@ async fn rolling_upgrade_loses_nothing() {
     group.transfer_leadership(2).await;
     assert!(!group.work(3).await);
     group.wait_for_agreement().await;
-    let newer_rules = |group: &Group| NODES.iter().any(|id| std::fs::read_to_string(group.log(*id)).unwrap().contains("newer rules"));
+    let newer_rules = |group: &Group| {
+        NODES.iter().any(|id| {
+            std::fs::read_to_string(group.log(*id))
+                .unwrap()
+                .contains("newer rules")
+        })
+    };
     assert!(!newer_rules(&group), "one node does not know them");
 
     group.run(3, new);
-    eventually("the newer rules are in force", async || newer_rules(&group).then_some(())).await;
+    eventually("the newer rules are in force", async || {
+        newer_rules(&group).then_some(())
+    })
+    .await;
     assert!(group.work(4).await);
     group.wait_for_agreement().await;
 }

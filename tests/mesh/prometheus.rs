@@ -1,8 +1,8 @@
-//! Tests a cluster without OpenTelemetry: `picket up` finds its Prometheus and reports faults that are visible only in the exporters'
-//! metrics.
+//! Tests a cluster without OpenTelemetry: `picket up` finds its Prometheus and reports faults that
+//! are visible only in the exporters' metrics.
 //!
-//! The API server and the exporters belong to a simulated cluster. Prometheus is the Debian package, and starts with twelve minutes
-//! of the cluster's history.
+//! The API server and the exporters belong to a simulated cluster. Prometheus is the Debian
+//! package, and starts with twelve minutes of the cluster's history.
 
 use crate::run::{free_port, lock_mesh, picket};
 use axum::Router;
@@ -30,15 +30,36 @@ const DETECTION_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// The faults, with their services and the symptoms that may reveal them.
 const FAULTS: [(FaultKind, &str, &[&str]); 5] = [
-    (FaultKind::CrashLoop, "insights/events", &["crash_loop", "restarts"]),
-    (FaultKind::OomKill, "logistics/tracking", &["oom_killed", "memory_high"]),
+    (
+        FaultKind::CrashLoop,
+        "insights/events",
+        &["crash_loop", "restarts"],
+    ),
+    (
+        FaultKind::OomKill,
+        "logistics/tracking",
+        &["oom_killed", "memory_high"],
+    ),
     (FaultKind::LatencySpike, "shop/cart", &["latency_high"]),
-    (FaultKind::ErrorSurge, "shop/recommendations", &["error_rate_high"]),
-    (FaultKind::DiskFilling, "logistics/routes-db", &["disk_filling"]),
+    (
+        FaultKind::ErrorSurge,
+        "shop/recommendations",
+        &["error_rate_high"],
+    ),
+    (
+        FaultKind::DiskFilling,
+        "logistics/routes-db",
+        &["disk_filling"],
+    ),
 ];
 
 fn now() -> Timestamp {
-    Timestamp(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64)
+    Timestamp(
+        SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap()
+            .as_millis() as i64,
+    )
 }
 
 fn fault((kind, service, _): &(FaultKind, &str, &[&str])) -> FaultPlan {
@@ -96,18 +117,25 @@ async fn serve(router: Router) -> u16 {
 
 /// Returns the API server. It forwards requests for the Prometheus Service to Prometheus.
 fn api_server(cluster: &Arc<Mutex<SimCluster>>, prometheus: u16) -> Router {
-    let tokens = ApiTokens { read: "reads".into(), write: "writes".into() };
+    let tokens = ApiTokens {
+        read: "reads".into(),
+        write: "writes".into(),
+    };
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let ask = move |Path((_, path)): Path<(String, String)>, RawQuery(query): RawQuery| async move {
-        let url = format!("http://127.0.0.1:{prometheus}/{path}?{}", query.unwrap_or_default());
+        let url = format!(
+            "http://127.0.0.1:{prometheus}/{path}?{}",
+            query.unwrap_or_default()
+        );
         let answer = client.get(url).send().await.unwrap();
         (answer.status(), answer.text().await.unwrap())
     };
-    Router::new().route("/api/v1/namespaces/monitoring/services/{service}/proxy/{*path}", get(ask)).fallback_service(router_with_admin(
-        cluster.clone(),
-        tokens,
-        "admin".into(),
-    ))
+    Router::new()
+        .route(
+            "/api/v1/namespaces/monitoring/services/{service}/proxy/{*path}",
+            get(ask),
+        )
+        .fallback_service(router_with_admin(cluster.clone(), tokens, "admin".into()))
 }
 
 fn service_of_prometheus() -> Value {
@@ -120,53 +148,112 @@ fn service_of_prometheus() -> Value {
 
 /// Returns the services whose fault was reported by the SRE agent, which reads only telemetry.
 fn reported_services(config: &std::path::Path) -> Vec<&'static str> {
-    let listed = picket().arg("--config").arg(config).args(["incident", "ls", "--json"]).output().unwrap();
+    let listed = picket()
+        .arg("--config")
+        .arg(config)
+        .args(["incident", "ls", "--json"])
+        .output()
+        .unwrap();
     let incidents: Vec<Value> = serde_json::from_slice(&listed.stdout).unwrap_or_default();
     let anomalies: Vec<_> = incidents
         .iter()
-        .filter(|found| found["incident"]["id"].as_str().is_some_and(|id| id.starts_with("inc-sre-")))
-        .flat_map(|found| found["incident"]["anomalies"].as_array().into_iter().flatten())
+        .filter(|found| {
+            found["incident"]["id"]
+                .as_str()
+                .is_some_and(|id| id.starts_with("inc-sre-"))
+        })
+        .flat_map(|found| {
+            found["incident"]["anomalies"]
+                .as_array()
+                .into_iter()
+                .flatten()
+        })
         .collect();
     let is_told = |service: &str, symptoms: &[&str]| {
         let service = format!("lab/{service}");
-        anomalies.iter().any(|one| one["service"] == service.as_str() && symptoms.iter().any(|symptom| one["symptom"] == *symptom))
+        anomalies.iter().any(|one| {
+            one["service"] == service.as_str()
+                && symptoms.iter().any(|symptom| one["symptom"] == *symptom)
+        })
     };
-    FAULTS.iter().filter(|(_, service, symptoms)| is_told(service, symptoms)).map(|(_, service, _)| *service).collect()
+    FAULTS
+        .iter()
+        .filter(|(_, service, symptoms)| is_told(service, symptoms))
+        .map(|(_, service, _)| *service)
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(has_prometheus), ignore = "Debian's package `prometheus` is not installed")]
+#[cfg_attr(
+    not(has_prometheus),
+    ignore = "Debian's package `prometheus` is not installed"
+)]
 async fn detects_faults_through_discovered_prometheus() {
     _ = rustls::crypto::ring::default_provider().install_default();
-    let place = TestDir { folder: tempfile::tempdir().unwrap(), _mesh_guard: lock_mesh() };
+    let place = TestDir {
+        folder: tempfile::tempdir().unwrap(),
+        _mesh_guard: lock_mesh(),
+    };
     let folder = &place.folder;
     let file = |name: &str| folder.path().join(name);
     let log = |name: &str| std::fs::File::create(folder.path().join(name)).unwrap();
-    let output_text = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap_or_default();
+    let output_text =
+        |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap_or_default();
 
     let start = Timestamp(now().0 / 5_000 * 5_000);
     let plans = FAULTS.map(|planned| fault(&planned));
-    let mut cluster = SimCluster::new("lab", 7, start.plus_ms(-PAST_S * 1_000), SimParameters::default()).with_faults(&plans);
+    let mut cluster = SimCluster::new(
+        "lab",
+        7,
+        start.plus_ms(-PAST_S * 1_000),
+        SimParameters::default(),
+    )
+    .with_faults(&plans);
     cluster.store.create(service_of_prometheus()).unwrap();
     let cluster = Arc::new(Mutex::new(cluster));
     let exposed = cluster.clone();
     let metrics = move || {
         let mut cluster = exposed.lock().unwrap();
         cluster.advance(now());
-        std::future::ready(cluster.exposition().into_iter().map(|(series, value)| format!("{series} {value}\n")).collect::<String>())
+        std::future::ready(
+            cluster
+                .exposition()
+                .into_iter()
+                .map(|(series, value)| format!("{series} {value}\n"))
+                .collect::<String>(),
+        )
     };
-    let exporter = format!("127.0.0.1:{}", serve(Router::new().route("/metrics", get(metrics))).await);
+    let exporter = format!(
+        "127.0.0.1:{}",
+        serve(Router::new().route("/metrics", get(metrics))).await
+    );
     let target = format!("instance=\"{exporter}\",job=\"lab\"");
-    std::fs::write(file("past"), past(&mut cluster.lock().unwrap(), start, &target)).unwrap();
+    std::fs::write(
+        file("past"),
+        past(&mut cluster.lock().unwrap(), start, &target),
+    )
+    .unwrap();
     let import = ["tsdb", "create-blocks-from", "openmetrics", "past", "data"];
-    let imported = Command::new("promtool").args(import).current_dir(folder.path()).output().unwrap();
-    assert!(imported.status.success(), "{}", String::from_utf8_lossy(&imported.stderr));
+    let imported = Command::new("promtool")
+        .args(import)
+        .current_dir(folder.path())
+        .output()
+        .unwrap();
+    assert!(
+        imported.status.success(),
+        "{}",
+        String::from_utf8_lossy(&imported.stderr)
+    );
     let settings = format!(
         "scrape_configs:\n- job_name: lab\n  honor_labels: true\n  scrape_interval: {SCRAPE_S}s\n  static_configs: [{{targets: ['{exporter}']}}]\n"
     );
     std::fs::write(file("settings"), settings).unwrap();
     let port = free_port();
-    let arguments = ["--config.file=settings", "--storage.tsdb.path=data", &format!("--web.listen-address=127.0.0.1:{port}")];
+    let arguments = [
+        "--config.file=settings",
+        "--storage.tsdb.path=data",
+        &format!("--web.listen-address=127.0.0.1:{port}"),
+    ];
     let prometheus = Command::new("prometheus")
         .args(arguments)
         .current_dir(folder.path())
@@ -187,12 +274,26 @@ async fn detects_faults_through_discovered_prometheus() {
     let ready = format!("http://127.0.0.1:{port}/-/ready");
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let begun = Instant::now();
-    while !client.get(&ready).send().await.is_ok_and(|answer| answer.status().is_success()) {
-        assert!(begun.elapsed() < Duration::from_secs(60), "{}", output_text("prometheus.err"));
+    while !client
+        .get(&ready)
+        .send()
+        .await
+        .is_ok_and(|answer| answer.status().is_success())
+    {
+        assert!(
+            begun.elapsed() < Duration::from_secs(60),
+            "{}",
+            output_text("prometheus.err")
+        );
         beat.tick().await;
     }
     let mut up = picket()
-        .args(["up", "--listen", &format!("127.0.0.1:{}", free_port()), "--kubeconfig"])
+        .args([
+            "up",
+            "--listen",
+            &format!("127.0.0.1:{}", free_port()),
+            "--kubeconfig",
+        ])
         .arg(file("config"))
         .env("XDG_DATA_HOME", file("state"))
         .env("XDG_CACHE_HOME", file("cache"))
@@ -209,10 +310,16 @@ async fn detects_faults_through_discovered_prometheus() {
     while after_s.len() < FAULTS.len() {
         beat.tick().await;
         for service in reported_services(&config) {
-            after_s.entry(service).or_insert_with(|| now().since_ms(onset) / 1_000);
+            after_s
+                .entry(service)
+                .or_insert_with(|| now().since_ms(onset) / 1_000);
         }
         let has_ended = up.try_wait().unwrap().is_some();
-        let logs = || ["observer", "agents"].map(|part| output_text(&format!("state/picket/up/lab/logs/{part}.log"))).join("\n");
+        let logs = || {
+            ["observer", "agents"]
+                .map(|part| output_text(&format!("state/picket/up/lab/logs/{part}.log")))
+                .join("\n")
+        };
         assert!(
             begun.elapsed() < DETECTION_TIMEOUT && !has_ended,
             "told: {after_s:?}\n{}\n{}\n{}",
@@ -224,6 +331,13 @@ async fn detects_faults_through_discovered_prometheus() {
     println!("seconds from the onset of a fault to its incident: {after_s:?}");
     drop(up.stdin.take());
     up.wait().unwrap();
-    assert!(output_text("err").contains("kubernetes://monitoring/prometheus-operated:9090"), "{}", output_text("err"));
-    assert!(after_s.values().all(|after_s| *after_s >= 0), "told before it began: {after_s:?}");
+    assert!(
+        output_text("err").contains("kubernetes://monitoring/prometheus-operated:9090"),
+        "{}",
+        output_text("err")
+    );
+    assert!(
+        after_s.values().all(|after_s| *after_s >= 0),
+        "told before it began: {after_s:?}"
+    );
 }

@@ -20,12 +20,16 @@ pub fn lock_mesh() -> MutexGuard<'static, ()> {
     ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns the path of one of Picket's programs. They are in the folder above that of the test programs. Cargo builds only those whose
-/// packages are tested.
+/// Returns the path of one of Picket's programs. They are in the folder above that of the test
+/// programs. Cargo builds only those whose packages are tested.
 fn program(name: &str) -> PathBuf {
     let own = std::env::current_exe().unwrap();
     let program = own.ancestors().nth(2).unwrap().join(name);
-    assert!(program.exists(), "{} is missing; `cargo build --bin {name}` builds it", program.display());
+    assert!(
+        program.exists(),
+        "{} is missing; `cargo build --bin {name}` builds it",
+        program.display()
+    );
     program
 }
 
@@ -36,7 +40,9 @@ pub fn picket() -> Command {
 /// Returns a free port. It is below 32768, where the ports of outgoing connections begin.
 pub fn free_port() -> u16 {
     let is_free = |port: &u16| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok();
-    std::iter::repeat_with(|| rand::random_range(10_000_u16..32_768)).find(is_free).unwrap()
+    std::iter::repeat_with(|| rand::random_range(10_000_u16..32_768))
+        .find(is_free)
+        .unwrap()
 }
 
 /// A running demo, which ends when this value is dropped.
@@ -63,7 +69,18 @@ impl DemoRun {
         let dashboard = format!("127.0.0.1:{}", free_port());
         let log = std::fs::File::create(folder.path().join("demo.log")).unwrap();
         let child = picket()
-            .args(["demo", "--scenario", scenario, "--seed", &seed.to_string(), "--seconds", "300", "--listen", &dashboard, "--dir"])
+            .args([
+                "demo",
+                "--scenario",
+                scenario,
+                "--seed",
+                &seed.to_string(),
+                "--seconds",
+                "300",
+                "--listen",
+                &dashboard,
+                "--dir",
+            ])
             .arg(folder.path().join("run"))
             .env("PICKET_SUPERVISED", "1")
             .envs(variables.iter().copied())
@@ -72,7 +89,12 @@ impl DemoRun {
             .stderr(log)
             .spawn()
             .unwrap();
-        Self { child, folder, dashboard, _mesh_guard: guard }
+        Self {
+            child,
+            folder,
+            dashboard,
+            _mesh_guard: guard,
+        }
     }
 
     pub fn dir(&self) -> PathBuf {
@@ -81,11 +103,20 @@ impl DemoRun {
 
     /// Returns the demo's output and the ends of its logs, for the messages of failed assertions.
     pub fn output_text(&self) -> String {
-        let mut printed = std::fs::read_to_string(self.folder.path().join("demo.log")).unwrap_or_default();
-        for entry in std::fs::read_dir(self.dir().join("logs")).into_iter().flatten().filter_map(Result::ok) {
+        let mut printed =
+            std::fs::read_to_string(self.folder.path().join("demo.log")).unwrap_or_default();
+        for entry in std::fs::read_dir(self.dir().join("logs"))
+            .into_iter()
+            .flatten()
+            .filter_map(Result::ok)
+        {
             let text = std::fs::read_to_string(entry.path()).unwrap_or_default();
             let tail: Vec<_> = text.lines().rev().take(5).collect();
-            printed += &format!("\n== {}\n{}", entry.file_name().display(), tail.into_iter().rev().collect::<Vec<_>>().join("\n"));
+            printed += &format!(
+                "\n== {}\n{}",
+                entry.file_name().display(),
+                tail.into_iter().rev().collect::<Vec<_>>().join("\n")
+            );
         }
         printed
     }
@@ -94,32 +125,61 @@ impl DemoRun {
     pub async fn operator(&self) -> CoordinatorClient {
         let config = self.dir().join("picket.yaml");
         let client = self
-            .until("the configuration is written", Duration::from_secs(90), async || {
-                // The certificates are written before the configuration, so they are complete.
-                let wiring = config.exists().then(|| Wiring::load(&config).ok()).flatten()?;
-                wiring.coordinator(&Principal::Human("operator".into())).ok()
-            })
+            .until(
+                "the configuration is written",
+                Duration::from_secs(90),
+                async || {
+                    // The certificates are written before the configuration, so they are complete.
+                    let wiring = config
+                        .exists()
+                        .then(|| Wiring::load(&config).ok())
+                        .flatten()?;
+                    wiring
+                        .coordinator(&Principal::Human("operator".into()))
+                        .ok()
+                },
+            )
             .await;
-        self.until("the coordinator answers", Duration::from_secs(60), async || client.status().await.ok()).await;
+        self.until(
+            "the coordinator answers",
+            Duration::from_secs(60),
+            async || client.status().await.ok(),
+        )
+        .await;
         client
     }
 
     /// Polls until `poll` returns a value, with a timeout.
-    pub async fn until<T>(&self, what: &str, within: Duration, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
+    pub async fn until<T>(
+        &self,
+        what: &str,
+        within: Duration,
+        mut poll: impl AsyncFnMut() -> Option<T>,
+    ) -> T {
         let end = Instant::now() + within;
         let mut beat = tokio::time::interval(Duration::from_millis(100));
         loop {
             if let Some(found) = poll().await {
                 return found;
             }
-            assert!(Instant::now() < end, "after {} s still not so: {what}\n{}", within.as_secs(), self.output_text());
+            assert!(
+                Instant::now() < end,
+                "after {} s still not so: {what}\n{}",
+                within.as_secs(),
+                self.output_text()
+            );
             beat.tick().await;
         }
     }
 
     /// Returns the current entry of the only action in the ledger, if there is one.
     pub async fn act(&self, operator: &CoordinatorClient) -> Option<LedgerEntry> {
-        operator.entries(10).await.ok()?.into_iter().find(|e| e.parent.is_none() && !e.history.is_empty())
+        operator
+            .entries(10)
+            .await
+            .ok()?
+            .into_iter()
+            .find(|e| e.parent.is_none() && !e.history.is_empty())
     }
 
     /// Kills a process with SIGKILL.
@@ -129,13 +189,19 @@ impl DemoRun {
 
     /// Sends a signal to a process.
     pub fn signal(&self, part: &str, signal: Signal) {
-        let pid = std::fs::read_to_string(self.dir().join("pids").join(part)).unwrap_or_else(|e| panic!("no process {part}: {e}"));
+        let pid = std::fs::read_to_string(self.dir().join("pids").join(part))
+            .unwrap_or_else(|e| panic!("no process {part}: {e}"));
         nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid.parse().unwrap()), signal).unwrap();
     }
 
     /// Runs a picket command with this run's configuration.
     pub fn command(&self, args: &[&str]) -> Output {
-        picket().arg("--config").arg(self.dir().join("picket.yaml")).args(args).output().unwrap()
+        picket()
+            .arg("--config")
+            .arg(self.dir().join("picket.yaml"))
+            .args(args)
+            .output()
+            .unwrap()
     }
 
     /// Reads an object of a simulated cluster. It uses the actuator's credentials, because the
@@ -144,7 +210,12 @@ impl DemoRun {
         let wiring = Wiring::load(&self.dir().join("picket.yaml")).unwrap();
         let cluster = wiring.cluster(cluster).unwrap();
         let token = std::fs::read_to_string(Path::new(&cluster.write_token_file)).unwrap();
-        let answer = reqwest::Client::new().get(format!("{}{path}", cluster.api_url)).bearer_auth(token.trim()).send().await.unwrap();
+        let answer = reqwest::Client::new()
+            .get(format!("{}{path}", cluster.api_url))
+            .bearer_auth(token.trim())
+            .send()
+            .await
+            .unwrap();
         answer.json().await.unwrap()
     }
 }

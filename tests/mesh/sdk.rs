@@ -1,5 +1,6 @@
-//! Tests two programs with real OpenTelemetry SDKs, one in Python and one in Node.js. They send telemetry to `picket up` with the
-//! settings in `sdk.env`. Both become slow for different reasons, and the dashboard must name the cause of each.
+//! Tests two programs with real OpenTelemetry SDKs, one in Python and one in Node.js. They send
+//! telemetry to `picket up` with the settings in `sdk.env`. Both become slow for different reasons,
+//! and the dashboard must name the cause of each.
 
 use crate::environment::{self, HERE, cache};
 use crate::run::free_port;
@@ -42,23 +43,42 @@ fn node_modules() -> PathBuf {
         std::fs::create_dir_all(&folder).unwrap();
         std::fs::write(folder.join("package.json"), &wanted).unwrap();
         let mut install = Command::new("npm");
-        install.args(["install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix"]).arg(&folder);
-        environment::run(&mut install, "npm needs a package registry that it can reach");
+        install
+            .args([
+                "install",
+                "--no-audit",
+                "--no-fund",
+                "--ignore-scripts",
+                "--prefix",
+            ])
+            .arg(&folder);
+        environment::run(
+            &mut install,
+            "npm needs a package registry that it can reach",
+        );
         std::fs::write(stamp, wanted).unwrap();
     }
     folder.join("node_modules")
 }
 
-/// Starts a program with the variables in `sdk.env`, but with a shorter export interval, so that the test does not take ten minutes.
+/// Starts a program with the variables in `sdk.env`, but with a shorter export interval, so that
+/// the test does not take ten minutes.
 fn start(mut command: Command, variables: &str, name: &str, log: &Path) -> Program {
-    let variables = variables.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once('='));
+    let variables = variables
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+        .filter_map(|line| line.split_once('='));
     let log = std::fs::File::create(log).unwrap();
     let child = command
         .envs(variables)
         .env("OTEL_SERVICE_NAME", name)
         .env("OTEL_METRIC_EXPORT_INTERVAL", "2000")
-        // Disable the detectors of cloud providers, because they would request metadata from other hosts.
-        .env("OTEL_NODE_RESOURCE_DETECTORS", "env,host,os,process,serviceinstance")
+        // Disable the detectors of cloud providers, because they would request metadata from other
+        // hosts.
+        .env(
+            "OTEL_NODE_RESOURCE_DETECTORS",
+            "env,host,os,process,serviceinstance",
+        )
         .stdin(Stdio::null())
         .stdout(log.try_clone().unwrap())
         .stderr(log)
@@ -86,13 +106,24 @@ fn send_requests(port: u16) -> Arc<AtomicU64> {
     let answered = Arc::new(AtomicU64::new(0));
     let counter = Arc::clone(&answered);
     tokio::spawn(async move {
-        let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(10)).build().unwrap();
+        let client = reqwest::Client::builder()
+            .no_proxy()
+            .timeout(Duration::from_secs(10))
+            .build()
+            .unwrap();
         let mut beat = tokio::time::interval(REQUEST_EVERY);
         loop {
             beat.tick().await;
-            let (request, counter) = (client.get(format!("http://127.0.0.1:{port}/items")), Arc::clone(&counter));
+            let (request, counter) = (
+                client.get(format!("http://127.0.0.1:{port}/items")),
+                Arc::clone(&counter),
+            );
             tokio::spawn(async move {
-                if request.send().await.is_ok_and(|answer| answer.status().is_success()) {
+                if request
+                    .send()
+                    .await
+                    .is_ok_and(|answer| answer.status().is_success())
+                {
                     counter.fetch_add(1, Ordering::Relaxed);
                 }
             });
@@ -103,41 +134,79 @@ fn send_requests(port: u16) -> Arc<AtomicU64> {
 
 /// Returns the dashboard's text about each incident.
 async fn shown(page: &str) -> Vec<String> {
-    let Ok(answer) = reqwest::get(format!("http://{page}/api/snapshot")).await else { return Vec::new() };
+    let Ok(answer) = reqwest::get(format!("http://{page}/api/snapshot")).await else {
+        return Vec::new();
+    };
     let snapshot: Value = answer.json().await.unwrap();
-    snapshot["incidents"].as_array().unwrap().iter().map(|incident| incident["sentence"].as_str().unwrap().to_owned()).collect()
+    snapshot["incidents"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|incident| incident["sentence"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn diagnoses_slow_services_from_sdk_telemetry() {
-    let (python, modules) = tokio::task::spawn_blocking(|| (environment::python(), node_modules())).await.unwrap();
+    let (python, modules) = tokio::task::spawn_blocking(|| (environment::python(), node_modules()))
+        .await
+        .unwrap();
     let up = UpRun::start(Vec::new()).await;
-    let variables =
-        up.until("sdk.env is written", Duration::from_secs(60), async || std::fs::read_to_string(up.data_dir().join("sdk.env")).ok()).await;
+    let variables = up
+        .until("sdk.env is written", Duration::from_secs(60), async || {
+            std::fs::read_to_string(up.data_dir().join("sdk.env")).ok()
+        })
+        .await;
     let takes_ms = Arc::new(AtomicU64::new(2));
     let callees = serve_callees(Arc::clone(&takes_ms)).await.to_string();
     let (of_node, of_python) = (free_port(), free_port());
 
     let mut storefront = Command::new("node");
-    storefront.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/storefront.js")).args([&of_node.to_string(), &callees]);
+    storefront
+        .arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/node/storefront.js"
+        ))
+        .args([&of_node.to_string(), &callees]);
     storefront.env("NODE_PATH", modules);
     let mut shipping = Command::new(python.with_file_name("opentelemetry-instrument"));
-    shipping.arg(&python).arg(format!("{HERE}/shipping.py")).args([&of_python.to_string(), &callees]);
+    shipping
+        .arg(&python)
+        .arg(format!("{HERE}/shipping.py"))
+        .args([&of_python.to_string(), &callees]);
     let logs = up.data_dir().join("logs");
     let _programs = [
-        start(storefront, &variables, "storefront", &logs.join("storefront")),
+        start(
+            storefront,
+            &variables,
+            "storefront",
+            &logs.join("storefront"),
+        ),
         start(shipping, &variables, "shipping", &logs.join("shipping")),
     ];
 
     let answered = [send_requests(of_node), send_requests(of_python)];
-    up.until("both have served for a while", Duration::from_secs(120), async || {
-        answered.iter().all(|answered| answered.load(Ordering::Relaxed) >= REQUESTS_BEFORE).then_some(())
-    })
+    up.until(
+        "both have served for a while",
+        Duration::from_secs(120),
+        async || {
+            answered
+                .iter()
+                .all(|answered| answered.load(Ordering::Relaxed) >= REQUESTS_BEFORE)
+                .then_some(())
+        },
+    )
     .await;
     takes_ms.store(SLOW_MS, Ordering::Relaxed);
 
     for (service, callee) in [("storefront", "search"), ("shipping", "routes-db")] {
         let named = format!("{service} slowed because {callee}, which it depends on, is slow");
-        up.until(&named, DIAGNOSIS_TIMEOUT, async || shown(&up.listen).await.into_iter().find(|sentence| sentence.contains(&named))).await;
+        up.until(&named, DIAGNOSIS_TIMEOUT, async || {
+            shown(&up.listen)
+                .await
+                .into_iter()
+                .find(|sentence| sentence.contains(&named))
+        })
+        .await;
     }
 }

@@ -10,7 +10,10 @@ use std::time::Duration;
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(90);
 
 async fn page(run: &DemoRun) -> Option<Value> {
-    let answer = reqwest::Client::new().get(format!("http://{}/api/snapshot", run.dashboard)).timeout(Duration::from_secs(5)).send();
+    let answer = reqwest::Client::new()
+        .get(format!("http://{}/api/snapshot", run.dashboard))
+        .timeout(Duration::from_secs(5))
+        .send();
     answer.await.ok()?.json().await.ok()
 }
 
@@ -23,9 +26,16 @@ fn doctor(run: &DemoRun, names: &[&str]) -> Vec<String> {
     let printed = run.command(&["doctor", "--json"]);
     let report: Value = serde_json::from_slice(&printed.stdout).unwrap();
     let checks = report["checks"].as_array().unwrap();
-    let status =
-        |name: &&str| checks.iter().find(|check| check["name"] == **name).map_or_else(|| "missing".into(), |c| c["status"].to_string());
-    names.iter().map(|name| status(name).replace('"', "")).collect()
+    let status = |name: &&str| {
+        checks
+            .iter()
+            .find(|check| check["name"] == **name)
+            .map_or_else(|| "missing".into(), |c| c["status"].to_string())
+    };
+    names
+        .iter()
+        .map(|name| status(name).replace('"', ""))
+        .collect()
 }
 
 const ROLES: [&str; 9] = [
@@ -42,27 +52,66 @@ const ROLES: [&str; 9] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_hung_components_until_they_resume() {
-    let run = DemoRun::start_with("quiet", 41, &[("PICKET_DEMO_SEPARATE_AGENTS", "true".as_ref())]);
+    let run = DemoRun::start_with(
+        "quiet",
+        41,
+        &[("PICKET_DEMO_SEPARATE_AGENTS", "true".as_ref())],
+    );
     run.operator().await;
     let is_whole = |page: &Value| page["safety"]["outage"] == "";
-    run.until("the page knows everything", Duration::from_secs(120), async || page(&run).await.filter(is_whole)).await;
-    run.until("every role has reported", DETECTION_TIMEOUT, async || (doctor(&run, &ROLES) == ["ok"; 9]).then_some(())).await;
+    run.until(
+        "the page knows everything",
+        Duration::from_secs(120),
+        async || page(&run).await.filter(is_whole),
+    )
+    .await;
+    run.until("every role has reported", DETECTION_TIMEOUT, async || {
+        (doctor(&run, &ROLES) == ["ok"; 9]).then_some(())
+    })
+    .await;
 
     for part in ["agent-sre", "gateway"] {
         run.signal(part, Signal::SIGSTOP);
     }
     let says = "2 parts of Picket do not work: gateway, SRE agent.";
     let seen = run
-        .until("the page says who is silent", DETECTION_TIMEOUT, async || page(&run).await.filter(|page| headline(page).starts_with(says)))
+        .until(
+            "the page says who is silent",
+            DETECTION_TIMEOUT,
+            async || {
+                page(&run)
+                    .await
+                    .filter(|page| headline(page).starts_with(says))
+            },
+        )
         .await;
     let clusters = seen["freshness"]["clusters"].as_array().unwrap();
-    assert!(clusters.len() == 2 && clusters.iter().all(|cluster| cluster["unknown"] == true), "{clusters:?}");
-    let silent = seen["safety"]["parts"].as_array().unwrap().iter().find(|part| part["id"] == "agent-sre").unwrap();
-    assert!(silent["standing"] == "silent" && silent["since_ms"].is_i64(), "{silent}");
-    assert_eq!(doctor(&run, &["SRE agent", "gateway", "FinOps agent"]), ["failed", "failed", "ok"]);
+    assert!(
+        clusters.len() == 2 && clusters.iter().all(|cluster| cluster["unknown"] == true),
+        "{clusters:?}"
+    );
+    let silent = seen["safety"]["parts"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|part| part["id"] == "agent-sre")
+        .unwrap();
+    assert!(
+        silent["standing"] == "silent" && silent["since_ms"].is_i64(),
+        "{silent}"
+    );
+    assert_eq!(
+        doctor(&run, &["SRE agent", "gateway", "FinOps agent"]),
+        ["failed", "failed", "ok"]
+    );
 
     for part in ["agent-sre", "gateway"] {
         run.signal(part, Signal::SIGCONT);
     }
-    run.until("the page knows everything again", DETECTION_TIMEOUT, async || page(&run).await.filter(is_whole)).await;
+    run.until(
+        "the page knows everything again",
+        DETECTION_TIMEOUT,
+        async || page(&run).await.filter(is_whole),
+    )
+    .await;
 }

@@ -33,34 +33,75 @@ fn crashing_deployment() -> [Value; 3] {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn up_shows_the_problems_of_a_cluster_on_its_page() {
-    let up = UpRun::start(vec![crashing_pod("broken", "2026-01-05T08:00:00Z", &json!([]))]).await;
+    let up = UpRun::start(vec![crashing_pod(
+        "broken",
+        "2026-01-05T08:00:00Z",
+        &json!([]),
+    )])
+    .await;
     let incident = up
-        .until("the broken pod is an incident", Duration::from_secs(90), async || {
-            let found = up.incidents().into_iter().find(|found| found["incident"]["service"] == "lab/lab/Pod/broken");
-            found.filter(|_| up.output_text("err").contains(&format!("Page: http://{}", up.listen)))
-        })
+        .until(
+            "the broken pod is an incident",
+            Duration::from_secs(90),
+            async || {
+                let found = up
+                    .incidents()
+                    .into_iter()
+                    .find(|found| found["incident"]["service"] == "lab/lab/Pod/broken");
+                found.filter(|_| {
+                    up.output_text("err")
+                        .contains(&format!("Page: http://{}", up.listen))
+                })
+            },
+        )
         .await;
     assert_eq!(incident["was_there_before"], true);
-    assert!(incident["decision"].as_str().unwrap().contains("kubectl -n lab logs broken"), "{incident:#}");
+    assert!(
+        incident["decision"]
+            .as_str()
+            .unwrap()
+            .contains("kubectl -n lab logs broken"),
+        "{incident:#}"
+    );
     let id = &incident["incident"]["id"];
-    up.until("the store has the incident", Duration::from_secs(30), async || {
-        up.listed(&["--since", "1d"]).into_iter().find(|kept| kept["incident"]["id"] == *id)
-    })
+    up.until(
+        "the store has the incident",
+        Duration::from_secs(30),
+        async || {
+            up.listed(&["--since", "1d"])
+                .into_iter()
+                .find(|kept| kept["incident"]["id"] == *id)
+        },
+    )
     .await;
-    let page = reqwest::get(format!("http://{}/", up.listen)).await.unwrap();
+    let page = reqwest::get(format!("http://{}/", up.listen))
+        .await
+        .unwrap();
     assert!(page.status().is_success());
 
     // A workload that breaks after the start pages a person.
-    crashing_deployment().into_iter().for_each(|object| up.create(object));
+    crashing_deployment()
+        .into_iter()
+        .for_each(|object| up.create(object));
     let log = up.data_dir().join("logs/observer.log");
     let pages = up
         .until("a person is paged", Duration::from_secs(90), async || {
             let text = std::fs::read_to_string(&log).unwrap();
-            let pages: Vec<String> = text.lines().filter(|line| line.contains("roles::pager")).map(ToOwned::to_owned).collect();
+            let pages: Vec<String> = text
+                .lines()
+                .filter(|line| line.contains("roles::pager"))
+                .map(ToOwned::to_owned)
+                .collect();
             Some(pages).filter(|pages| !pages.is_empty())
         })
         .await;
-    assert!(pages.len() == 1 && pages[0].contains("Sev-1 lab/lab/cart"), "{pages:?}");
+    assert!(
+        pages.len() == 1 && pages[0].contains("Sev-1 lab/lab/cart"),
+        "{pages:?}"
+    );
     let printed = up.end();
-    assert!(printed.contains("lab/Pod/broken  CrashLoopBackOff"), "{printed}");
+    assert!(
+        printed.contains("lab/Pod/broken  CrashLoopBackOff"),
+        "{printed}"
+    );
 }

@@ -14,11 +14,19 @@ use std::time::{Duration, Instant};
 
 /// Serves a simulated cluster with additional objects. Returns the cluster and a kubeconfig.
 async fn cluster(objects: Vec<Value>) -> (Arc<Mutex<SimCluster>>, String) {
-    let mut cluster = SimCluster::new("east", 1, Timestamp(1_767_603_600_000), SimParameters::default());
+    let mut cluster = SimCluster::new(
+        "east",
+        1,
+        Timestamp(1_767_603_600_000),
+        SimParameters::default(),
+    );
     for object in objects {
         cluster.store.create(object).unwrap();
     }
-    let tokens = ApiTokens { read: "reads".into(), write: "writes".into() };
+    let tokens = ApiTokens {
+        read: "reads".into(),
+        write: "writes".into(),
+    };
     let cluster = Arc::new(Mutex::new(cluster));
     let router = router_with_admin(cluster.clone(), tokens, "admin".into());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -66,7 +74,13 @@ impl UpRun {
             .stderr(log("err"))
             .spawn()
             .unwrap();
-        Self { child: Mutex::new(child), cluster, folder, listen, _mesh_guard: guard }
+        Self {
+            child: Mutex::new(child),
+            cluster,
+            folder,
+            listen,
+            _mesh_guard: guard,
+        }
     }
 
     /// Creates an object in the cluster.
@@ -92,22 +106,37 @@ impl UpRun {
     /// Returns the output of `picket incident ls` with additional arguments.
     pub fn listed(&self, arguments: &[&str]) -> Vec<Value> {
         let config = self.data_dir().join("picket.yaml");
-        let listed = picket().arg("--config").arg(config).args(["incident", "ls", "--json"]).args(arguments).output().unwrap();
+        let listed = picket()
+            .arg("--config")
+            .arg(config)
+            .args(["incident", "ls", "--json"])
+            .args(arguments)
+            .output()
+            .unwrap();
         serde_json::from_slice(&listed.stdout).unwrap_or_default()
     }
 
     /// Returns the mesh's configuration, or `None` if it is not written yet.
     pub fn config(&self) -> Option<Config> {
-        serde_saphyr::from_str(&std::fs::read_to_string(self.data_dir().join("picket.yaml")).ok()?).ok()
+        serde_saphyr::from_str(&std::fs::read_to_string(self.data_dir().join("picket.yaml")).ok()?)
+            .ok()
     }
 
     /// Returns the process id of a component.
     pub fn process(&self, part: &str) -> Option<i32> {
-        std::fs::read_to_string(self.data_dir().join("pids").join(part)).ok()?.parse().ok()
+        std::fs::read_to_string(self.data_dir().join("pids").join(part))
+            .ok()?
+            .parse()
+            .ok()
     }
 
     /// Polls twice a second until `poll` returns a value, with a timeout.
-    pub async fn until<T>(&self, what: &str, within: Duration, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
+    pub async fn until<T>(
+        &self,
+        what: &str,
+        within: Duration,
+        mut poll: impl AsyncFnMut() -> Option<T>,
+    ) -> T {
         let end = Instant::now() + within;
         let mut beat = tokio::time::interval(Duration::from_millis(500));
         loop {

@@ -19,21 +19,38 @@ struct Mesh {
 
 impl Mesh {
     fn start(&mut self, args: &[&str]) {
-        let log = std::fs::File::create(self.folder.path().join(format!("{}.log", self.parts.len()))).unwrap();
+        let log =
+            std::fs::File::create(self.folder.path().join(format!("{}.log", self.parts.len())))
+                .unwrap();
         let mut part = picket();
-        part.arg("--config").arg(self.folder.path().join("picket.yaml")).args(args).env("PICKET_SUPERVISED", "1");
-        let part = part.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn().unwrap();
+        part.arg("--config")
+            .arg(self.folder.path().join("picket.yaml"))
+            .args(args)
+            .env("PICKET_SUPERVISED", "1");
+        let part = part
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(log)
+            .spawn()
+            .unwrap();
         self.parts.push(part);
     }
 
     fn ask(&self, args: &[&str]) -> Output {
-        picket().arg("--config").arg(self.folder.path().join("picket.yaml")).args(args).output().unwrap()
+        picket()
+            .arg("--config")
+            .arg(self.folder.path().join("picket.yaml"))
+            .args(args)
+            .output()
+            .unwrap()
     }
 }
 
 impl Drop for Mesh {
     fn drop(&mut self) {
-        self.parts.iter_mut().for_each(|part| drop(part.stdin.take()));
+        self.parts
+            .iter_mut()
+            .for_each(|part| drop(part.stdin.take()));
         self.parts.iter_mut().for_each(|part| drop(part.wait()));
     }
 }
@@ -42,11 +59,20 @@ impl Drop for Mesh {
 fn moved(folder: &Path) -> Config {
     let file = folder.join("picket.yaml");
     let text = std::fs::read_to_string(&file).unwrap();
-    let before = text.lines().find_map(|line| line.trim().strip_prefix("pki_dir: ")).unwrap().trim_end_matches("/pki").to_owned();
+    let before = text
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("pki_dir: "))
+        .unwrap()
+        .trim_end_matches("/pki")
+        .to_owned();
     std::fs::write(&file, text.replace(&before, &folder.display().to_string())).unwrap();
     let mut config = picket::config_file::load(&file).unwrap();
     config.mesh.nats_url = format!("nats://127.0.0.1:{}", free_port());
-    config.mesh.coordinators.values_mut().for_each(|address| *address = format!("127.0.0.1:{}", free_port()));
+    config
+        .mesh
+        .coordinators
+        .values_mut()
+        .for_each(|address| *address = format!("127.0.0.1:{}", free_port()));
     std::fs::write(&file, serde_saphyr::to_string(&config).unwrap()).unwrap();
     config
 }
@@ -54,12 +80,32 @@ fn moved(folder: &Path) -> Config {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn resumes_from_first_release_data() {
-    let archive = Path::new(&std::env::var_os("PICKET_DATA").unwrap()).join("compat/a9c6639.tar.xz");
-    let mut mesh = Mesh { parts: Vec::new(), folder: tempfile::tempdir().unwrap(), _mesh_guard: lock_mesh() };
-    assert!(Command::new("tar").arg("xJf").arg(archive).arg("-C").arg(mesh.folder.path()).status().unwrap().success());
+    let archive =
+        Path::new(&std::env::var_os("PICKET_DATA").unwrap()).join("compat/a9c6639.tar.xz");
+    let mut mesh = Mesh {
+        parts: Vec::new(),
+        folder: tempfile::tempdir().unwrap(),
+        _mesh_guard: lock_mesh(),
+    };
+    assert!(
+        Command::new("tar")
+            .arg("xJf")
+            .arg(archive)
+            .arg("-C")
+            .arg(mesh.folder.path())
+            .status()
+            .unwrap()
+            .success()
+    );
     let config = moved(mesh.folder.path());
     let data = mesh.folder.path().join("data/nats").display().to_string();
-    mesh.start(&["bus", "--data", &data, "--port", config.mesh.nats_url.rsplit(':').next().unwrap()]);
+    mesh.start(&[
+        "bus",
+        "--data",
+        &data,
+        "--port",
+        config.mesh.nats_url.rsplit(':').next().unwrap(),
+    ]);
     for id in config.mesh.coordinators.keys() {
         mesh.start(&["coordinator", "--id", &id.to_string()]);
     }
@@ -69,11 +115,33 @@ fn resumes_from_first_release_data() {
         if answer.status.success() {
             break serde_json::from_slice::<Value>(&answer.stdout).unwrap();
         }
-        assert!(Instant::now() < end, "{}", String::from_utf8_lossy(&answer.stderr));
+        assert!(
+            Instant::now() < end,
+            "{}",
+            String::from_utf8_lossy(&answer.stderr)
+        );
     };
-    assert_eq!((&phases["sre"]["state"]["phase"], &phases["sre"]["state"]["episodes"]), (&"autonomous".into(), &12.into()), "{phases:#}");
-    let incidents: Vec<Value> = serde_json::from_slice(&mesh.ask(&["incident", "ls", "--json"]).stdout).unwrap();
-    assert!(incidents.iter().any(|record| record["incident"]["id"] == "inc-sre-6b09-west-9"), "{} incidents", incidents.len());
+    assert_eq!(
+        (
+            &phases["sre"]["state"]["phase"],
+            &phases["sre"]["state"]["episodes"]
+        ),
+        (&"autonomous".into(), &12.into()),
+        "{phases:#}"
+    );
+    let incidents: Vec<Value> =
+        serde_json::from_slice(&mesh.ask(&["incident", "ls", "--json"]).stdout).unwrap();
+    assert!(
+        incidents
+            .iter()
+            .any(|record| record["incident"]["id"] == "inc-sre-6b09-west-9"),
+        "{} incidents",
+        incidents.len()
+    );
     let audit = mesh.ask(&["audit", "verify"]);
-    assert!(audit.status.success(), "{}", String::from_utf8_lossy(&audit.stdout));
+    assert!(
+        audit.status.success(),
+        "{}",
+        String::from_utf8_lossy(&audit.stdout)
+    );
 }

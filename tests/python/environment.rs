@@ -8,7 +8,10 @@ pub const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
 /// Returns Picket's folder in the user's cache.
 pub fn cache() -> PathBuf {
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    cache.or_else(|| std::env::home_dir().map(|home| home.join(".cache"))).expect("a home directory").join("picket")
+    cache
+        .or_else(|| std::env::home_dir().map(|home| home.join(".cache")))
+        .expect("a home directory")
+        .join("picket")
 }
 
 /// Returns the Python interpreter of a virtual environment with the pinned packages. The
@@ -24,11 +27,21 @@ pub fn python() -> PathBuf {
         return python;
     }
     run(
-        Command::new("python3").args(["-m", "venv", "--clear"]).arg(&venv),
+        Command::new("python3")
+            .args(["-m", "venv", "--clear"])
+            .arg(&venv),
         "install Python 3 with venv (Debian, Ubuntu: `apt-get install python3-venv`)",
     );
     run(
-        Command::new(&python).args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", &requirements]),
+        Command::new(&python).args([
+            "-m",
+            "pip",
+            "install",
+            "--quiet",
+            "--disable-pip-version-check",
+            "-r",
+            &requirements,
+        ]),
         "pip needs a package index that it can reach",
     );
     std::fs::write(stamp, wanted).expect("the virtual environment can be written to");
@@ -37,7 +50,9 @@ pub fn python() -> PathBuf {
 
 /// Runs a command. If it fails, panics with the advice in `otherwise`.
 pub fn run(command: &mut Command, otherwise: &str) {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}: {otherwise}"));
+    let output = command
+        .output()
+        .unwrap_or_else(|error| panic!("{command:?}: {error}: {otherwise}"));
     assert!(
         output.status.success(),
         "{command:?}: {}{}: {otherwise}",

@@ -16,7 +16,9 @@ pub fn cargo() -> Command {
 /// whenever a command is typed by hand in between.
 pub fn remove_package_env(command: &mut Command) {
     for (name, _) in std::env::vars_os() {
-        let about_this = name.to_str().is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"));
+        let about_this = name.to_str().is_some_and(|name| {
+            name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")
+        });
         if about_this {
             command.env_remove(name);
         }
@@ -30,7 +32,12 @@ pub fn workspace() -> PathBuf {
 }
 
 pub fn target_directory() -> anyhow::Result<PathBuf> {
-    let output = cargo().args(["metadata", "--no-deps", "--format-version", "1"]).output()?;
+    let output = cargo()
+        .args(["metadata", "--no-deps", "--format-version", "1"])
+        .output()?;
     let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)?;
-    Ok(metadata["target_directory"].as_str().context("cargo metadata has no target directory")?.into())
+    Ok(metadata["target_directory"]
+        .as_str()
+        .context("cargo metadata has no target directory")?
+        .into())
 }

@@ -18,7 +18,12 @@ const CRATE: &str = "picket-dashboard-ui";
 const STEM: &str = "picket_dashboard_ui";
 const TARGET: &str = "wasm32-unknown-unknown";
 /// The lock file is not among the sources, because most of its changes do not concern the page.
-const SOURCES: [&str; 4] = ["dashboard/ui/src", "dashboard/ui/page", "dashboard/ui/Cargo.toml", "dashboard/server/src/wire.rs"];
+const SOURCES: [&str; 4] = [
+    "dashboard/ui/src",
+    "dashboard/ui/page",
+    "dashboard/ui/Cargo.toml",
+    "dashboard/server/src/wire.rs",
+];
 /// A file with the digest of the sources that `dist` was built from. It is written last.
 const STAMP: &str = "sources.sha256";
 
@@ -30,15 +35,27 @@ pub fn build() -> Result<PathBuf> {
     let root = workspace();
     let dist = root.join("dashboard/page/dist");
     let wanted = fingerprint(&root)?;
-    if fs::read_to_string(dist.join(STAMP)).is_ok_and(|made_from| made_from == wanted) && dist.join(format!("{STEM}_bg.wasm")).exists() {
+    if fs::read_to_string(dist.join(STAMP)).is_ok_and(|made_from| made_from == wanted)
+        && dist.join(format!("{STEM}_bg.wasm")).exists()
+    {
         Step::begin("dashboard page").done("up to date");
         return Ok(dist);
     }
     let toolchain = toolchain::find()?;
-    let target_dir = target_dir(&root, std::env::var_os("CARGO_TARGET_DIR").map(PathBuf::from));
+    let target_dir = target_dir(
+        &root,
+        std::env::var_os("CARGO_TARGET_DIR").map(PathBuf::from),
+    );
     compile(&root, &target_dir, &toolchain)?;
-    let module = target_dir.join(TARGET).join("wasm").join(format!("{STEM}.wasm"));
-    ensure!(module.exists(), "cargo built {CRATE}, but {} is missing", module.display());
+    let module = target_dir
+        .join(TARGET)
+        .join("wasm")
+        .join(format!("{STEM}.wasm"));
+    ensure!(
+        module.exists(),
+        "cargo built {CRATE}, but {} is missing",
+        module.display()
+    );
 
     // The page is built in another folder and then moved. A server that is compiled meanwhile sees
     // the old page or the new one, never a part of it.
@@ -48,13 +65,15 @@ pub fn build() -> Result<PathBuf> {
     shrink(&fresh.join(format!("{STEM}_bg.wasm")))?;
     for file in read_dir(&root.join("dashboard/ui/page"))? {
         let name = file.file_name().context("a file of the page has no name")?;
-        fs::copy(&file, fresh.join(name)).with_context(|| format!("cannot copy {}", file.display()))?;
+        fs::copy(&file, fresh.join(name))
+            .with_context(|| format!("cannot copy {}", file.display()))?;
     }
     fs::write(fresh.join(STAMP), wanted)?;
     if dist.exists() {
         fs::remove_dir_all(&dist).with_context(|| format!("cannot replace {}", dist.display()))?;
     }
-    fs::rename(&fresh, &dist).with_context(|| format!("cannot move the page to {}", dist.display()))?;
+    fs::rename(&fresh, &dist)
+        .with_context(|| format!("cannot move the page to {}", dist.display()))?;
     Ok(dist)
 }
 
@@ -63,9 +82,16 @@ pub fn build() -> Result<PathBuf> {
 fn target_dir(root: &Path, given: Option<PathBuf>) -> PathBuf {
     match given {
         Some(mut given) => {
-            let name = given.file_name().map(|name| format!("{}-ui", name.to_string_lossy())).unwrap_or_else(|| "target-ui".to_owned());
+            let name = given
+                .file_name()
+                .map(|name| format!("{}-ui", name.to_string_lossy()))
+                .unwrap_or_else(|| "target-ui".to_owned());
             given.set_file_name(name);
-            if given.is_absolute() { given } else { root.join(given) }
+            if given.is_absolute() {
+                given
+            } else {
+                root.join(given)
+            }
         }
         None => root.join("target/ui"),
     }
@@ -74,8 +100,23 @@ fn target_dir(root: &Path, given: Option<PathBuf>) -> PathBuf {
 fn compile(root: &Path, target_dir: &Path, toolchain: &toolchain::Toolchain) -> Result<()> {
     let step = Step::begin("compile the page to WebAssembly");
     let mut cargo = toolchain.cargo();
-    cargo.current_dir(root).args(["build", "--profile", "wasm", "--target", TARGET, "-p", CRATE]).arg("--target-dir").arg(target_dir);
-    step.run(cargo, "the first build takes minutes, because all dependencies are optimised for size")
+    cargo
+        .current_dir(root)
+        .args([
+            "build",
+            "--profile",
+            "wasm",
+            "--target",
+            TARGET,
+            "-p",
+            CRATE,
+        ])
+        .arg("--target-dir")
+        .arg(target_dir);
+    step.run(
+        cargo,
+        "the first build takes minutes, because all dependencies are optimised for size",
+    )
 }
 
 fn bind(module: &Path, out: &Path) -> Result<()> {
@@ -83,8 +124,16 @@ fn bind(module: &Path, out: &Path) -> Result<()> {
     wasm_bindgen_cli_support::Bindgen::new()
         .input_path(module)
         .web(true)
-        .and_then(|bindgen| bindgen.typescript(false).remove_name_section(true).remove_producers_section(true).generate(out))
-        .context("wasm-bindgen failed; it must have the same version as wasm-bindgen-cli-support")?;
+        .and_then(|bindgen| {
+            bindgen
+                .typescript(false)
+                .remove_name_section(true)
+                .remove_producers_section(true)
+                .generate(out)
+        })
+        .context(
+            "wasm-bindgen failed; it must have the same version as wasm-bindgen-cli-support",
+        )?;
     step.done("");
     Ok(())
 }
@@ -92,23 +141,43 @@ fn bind(module: &Path, out: &Path) -> Result<()> {
 /// Shrinks the module with `wasm-opt` if it is installed; the page also works without this step.
 fn shrink(module: &Path) -> Result<()> {
     let step = Step::begin("shrink the page");
-    if Command::new("wasm-opt").arg("--version").output().is_ok_and(|out| out.status.success()) {
+    if Command::new("wasm-opt")
+        .arg("--version")
+        .output()
+        .is_ok_and(|out| out.status.success())
+    {
         let smaller = module.with_extension("opt");
         let mut command = Command::new("wasm-opt");
-        command.args(["-Oz", "--enable-bulk-memory", "--enable-nontrapping-float-to-int", "--enable-sign-ext", "--enable-mutable-globals"]);
-        command.args(["--enable-reference-types", "--enable-multivalue"]).arg(module).arg("-o").arg(&smaller);
+        command.args([
+            "-Oz",
+            "--enable-bulk-memory",
+            "--enable-nontrapping-float-to-int",
+            "--enable-sign-ext",
+            "--enable-mutable-globals",
+        ]);
+        command
+            .args(["--enable-reference-types", "--enable-multivalue"])
+            .arg(module)
+            .arg("-o")
+            .arg(&smaller);
         step.run(command, "")?;
         fs::rename(smaller, module)?;
     } else {
         let bytes = fs::metadata(module)?.len();
-        step.done(&format!("wasm-opt is not on the PATH; {} kB as compiled", bytes / 1000));
+        step.done(&format!(
+            "wasm-opt is not on the PATH; {} kB as compiled",
+            bytes / 1000
+        ));
     }
     Ok(())
 }
 
 /// Returns a digest of the page's sources.
 fn fingerprint(root: &Path) -> Result<String> {
-    let (mut files, mut pending) = (Vec::new(), Vec::from(SOURCES.map(|source| root.join(source))));
+    let (mut files, mut pending) = (
+        Vec::new(),
+        Vec::from(SOURCES.map(|source| root.join(source))),
+    );
     while let Some(path) = pending.pop() {
         if path.is_dir() {
             for entry in fs::read_dir(&path)? {
@@ -122,7 +191,12 @@ fn fingerprint(root: &Path) -> Result<String> {
     let mut hash = Sha256::new();
     for file in files {
         let content = fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
-        hash.update(file.strip_prefix(root).unwrap_or(&file).to_string_lossy().as_bytes());
+        hash.update(
+            file.strip_prefix(root)
+                .unwrap_or(&file)
+                .to_string_lossy()
+                .as_bytes(),
+        );
         hash.update((content.len() as u64).to_le_bytes());
         hash.update(&content);
     }
@@ -132,7 +206,9 @@ fn fingerprint(root: &Path) -> Result<String> {
 /// Returns the files of a folder, sorted.
 fn read_dir(folder: &Path) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
+    for entry in
+        fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?
+    {
         let path = entry?.path();
         if path.is_file() {
             files.push(path);
@@ -157,7 +233,10 @@ mod tests {
     fn uses_separate_target_folder() {
         let root = Path::new("/w");
         assert_eq!(target_dir(root, None), Path::new("/w/target/ui"));
-        assert_eq!(target_dir(root, Some("/cache/target".into())), Path::new("/cache/target-ui"));
+        assert_eq!(
+            target_dir(root, Some("/cache/target".into())),
+            Path::new("/cache/target-ui")
+        );
         assert_eq!(target_dir(root, Some("out".into())), Path::new("/w/out-ui"));
     }
 
@@ -165,6 +244,10 @@ mod tests {
     fn committed_page_is_built_from_the_current_sources() {
         let root = workspace();
         let built_from = fs::read_to_string(root.join("dashboard/page/dist").join(STAMP)).unwrap();
-        assert_eq!(built_from, fingerprint(&root).unwrap(), "run `cargo xtask dashboard` and commit the result");
+        assert_eq!(
+            built_from,
+            fingerprint(&root).unwrap(),
+            "run `cargo xtask dashboard` and commit the result"
+        );
     }
 }

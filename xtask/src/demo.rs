@@ -18,16 +18,31 @@ pub fn run(options: &[String]) -> anyhow::Result<()> {
     }
     let status = Command::new(&binary).arg("demo").args(options).status();
     let status = status.with_context(|| format!("{} cannot be run", binary.display()))?;
-    if status.success() { Ok(()) } else { bail!("the demo ended with {status}") }
+    if status.success() {
+        Ok(())
+    } else {
+        bail!("the demo ended with {status}")
+    }
 }
 
-/// Builds `picket` and `picket-lab`, which it starts for the demo, and returns the path of `picket`.
+/// Builds `picket` and `picket-lab`, which it starts for the demo, and returns the path of
+/// `picket`.
 ///
 /// # Errors
 /// Returns an error if they do not compile.
 pub fn build() -> anyhow::Result<std::path::PathBuf> {
     println!("building picket (the first time takes many minutes)");
-    let status = cargo().args(["build", "--locked", "--bin", "picket", "--bin", "picket-lab"]).status().context("cargo cannot be run")?;
+    let status = cargo()
+        .args([
+            "build",
+            "--locked",
+            "--bin",
+            "picket",
+            "--bin",
+            "picket-lab",
+        ])
+        .status()
+        .context("cargo cannot be run")?;
     if !status.success() {
         bail!("the build failed");
     }

@@ -15,9 +15,16 @@ pub fn replace(file: &Path, name: &str, text: &str) -> anyhow::Result<()> {
 }
 
 fn replaced(document: &str, name: &str, text: &str) -> anyhow::Result<String> {
-    let (begin, end) = (format!("<!-- begin: {name} -->"), format!("<!-- end: {name} -->"));
-    let (before, rest) = document.split_once(&begin).with_context(|| format!("there is no line `{begin}`"))?;
-    let (_, after) = rest.split_once(&end).with_context(|| format!("there is no line `{end}`"))?;
+    let (begin, end) = (
+        format!("<!-- begin: {name} -->"),
+        format!("<!-- end: {name} -->"),
+    );
+    let (before, rest) = document
+        .split_once(&begin)
+        .with_context(|| format!("there is no line `{begin}`"))?;
+    let (_, after) = rest
+        .split_once(&end)
+        .with_context(|| format!("there is no line `{end}`"))?;
     Ok(format!("{before}{begin}\n{text}{end}{after}"))
 }
 
@@ -29,7 +36,10 @@ mod tests {
     fn replaces_only_text_between_markers() {
         let document = "a\n<!-- begin: x -->\nold\n<!-- end: x -->\n<!-- begin: y -->\nkept\n<!-- end: y -->\nb\n";
         let new = replaced(document, "x", "new\n").unwrap();
-        assert_eq!(new, "a\n<!-- begin: x -->\nnew\n<!-- end: x -->\n<!-- begin: y -->\nkept\n<!-- end: y -->\nb\n");
+        assert_eq!(
+            new,
+            "a\n<!-- begin: x -->\nnew\n<!-- end: x -->\n<!-- begin: y -->\nkept\n<!-- end: y -->\nb\n"
+        );
         assert!(replaced(document, "z", "").is_err());
     }
 }

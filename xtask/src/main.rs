@@ -38,7 +38,8 @@ enum Command {
     },
     /// Check formatting and lints, and run the unit tests of changed packages.
     Check {
-        /// Revision to compare with. Defaults to the merge base with the upstream branch, or else HEAD.
+        /// Revision to compare with. Defaults to the merge base with the upstream branch, or else
+        /// HEAD.
         #[arg(long, value_name = "REVISION")]
         since: Option<String>,
     },
@@ -47,7 +48,8 @@ enum Command {
     /// Measure speed. Needs a release build, which takes many minutes the first time.
     #[command(subcommand)]
     Bench(bench::BenchCommand),
-    /// Evaluate detection and diagnosis on public data sets and simulated clusters. Needs a release build.
+    /// Evaluate detection and diagnosis on public data sets and simulated clusters. Needs a release
+    /// build.
     Eval(eval::EvalOptions),
     /// Download the embedding model.
     Model,
@@ -58,12 +60,14 @@ fn main() -> ExitCode {
         Command::Demo { options } => demo::run(&options),
         Command::Test { thorough } => suites::test(thorough),
         Command::Check { since } => suites::check(since.as_deref()),
-        Command::Dashboard => dashboard::build().map(|dist| println!("the page is in {}", dist.display())),
+        Command::Dashboard => {
+            dashboard::build().map(|dist| println!("the page is in {}", dist.display()))
+        }
         Command::Bench(command) => bench::run(&command),
         Command::Eval(options) => eval::run(&options),
-        Command::Model => {
-            demo::build().and_then(|picket| model::ensure(&picket)).map(|folder| println!("the model is in {}", folder.display()))
-        }
+        Command::Model => demo::build()
+            .and_then(|picket| model::ensure(&picket))
+            .map(|folder| println!("the model is in {}", folder.display())),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,

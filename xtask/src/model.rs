@@ -13,5 +13,8 @@ pub fn ensure(picket: &Path) -> anyhow::Result<PathBuf> {
         .with_context(|| format!("cannot run {}", picket.display()))?;
     ensure!(output.status.success(), "`picket model pull` failed");
     let model: serde_json::Value = serde_json::from_slice(&output.stdout)?;
-    Ok(model["directory"].as_str().context("`picket model pull` printed no directory")?.into())
+    Ok(model["directory"]
+        .as_str()
+        .context("`picket model pull` printed no directory")?
+        .into())
 }

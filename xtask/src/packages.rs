@@ -12,37 +12,95 @@ pub struct Package {
     why: &'static str,
 }
 
-pub const NATS: Package = Package { program: "nats-server", debian: "nats-server", why: "the telemetry bus" };
+pub const NATS: Package = Package {
+    program: "nats-server",
+    debian: "nats-server",
+    why: "the telemetry bus",
+};
 /// The browser for the dashboard's test.
-pub const CHROMIUM: Package = Package { program: "chromium", debian: "chromium", why: "the dashboard's test" };
+pub const CHROMIUM: Package = Package {
+    program: "chromium",
+    debian: "chromium",
+    why: "the dashboard's test",
+};
 /// Runs the script of the browser test and downloads its driver.
-pub const NODE: Package = Package { program: "node", debian: "nodejs", why: "the dashboard's test" };
+pub const NODE: Package = Package {
+    program: "node",
+    debian: "nodejs",
+    why: "the dashboard's test",
+};
 /// Downloads the browser's driver.
-pub const NPM: Package = Package { program: "npm", debian: "npm", why: "the dashboard's test" };
+pub const NPM: Package = Package {
+    program: "npm",
+    debian: "npm",
+    why: "the dashboard's test",
+};
 /// Runs the OpenTelemetry SDK that the gateway is tested with, and can
 /// download the embedding model.
-pub const PYTHON: Package = Package { program: "python3", debian: "python3", why: "the OpenTelemetry SDK test" };
+pub const PYTHON: Package = Package {
+    program: "python3",
+    debian: "python3",
+    why: "the OpenTelemetry SDK test",
+};
 /// The server for the tests of the external lock on etcd.
-pub const ETCD: Package = Package { program: "etcd", debian: "etcd-server", why: "the test of the outer lock on etcd" };
+pub const ETCD: Package = Package {
+    program: "etcd",
+    debian: "etcd-server",
+    why: "the test of the outer lock on etcd",
+};
 /// The server for the tests of the external lock on Redis.
-pub const REDIS: Package = Package { program: "redis-server", debian: "redis-server", why: "the test of the outer lock on Redis" };
+pub const REDIS: Package = Package {
+    program: "redis-server",
+    debian: "redis-server",
+    why: "the test of the outer lock on Redis",
+};
 /// The server for tests that read an existing Prometheus.
-pub const PROMETHEUS: Package = Package { program: "prometheus", debian: "prometheus", why: "the tests of Prometheus" };
+pub const PROMETHEUS: Package = Package {
+    program: "prometheus",
+    debian: "prometheus",
+    why: "the tests of Prometheus",
+};
 /// An exporter that Prometheus scrapes in these tests.
-pub const NODE_EXPORTER: Package =
-    Package { program: "prometheus-node-exporter", debian: "prometheus-node-exporter", why: "the tests of Prometheus" };
+pub const NODE_EXPORTER: Package = Package {
+    program: "prometheus-node-exporter",
+    debian: "prometheus-node-exporter",
+    why: "the tests of Prometheus",
+};
 /// The server for tests of the store. Debian installs it in one folder per version.
-pub const POSTGRES: Package = Package { program: "postgres", debian: "postgresql", why: "the test of the store on PostgreSQL" };
+pub const POSTGRES: Package = Package {
+    program: "postgres",
+    debian: "postgresql",
+    why: "the test of the store on PostgreSQL",
+};
 /// Sends alerts to Picket in a test of the whole mesh.
-pub const ALERTMANAGER: Package =
-    Package { program: "prometheus-alertmanager", debian: "prometheus-alertmanager", why: "the test of alerts" };
+pub const ALERTMANAGER: Package = Package {
+    program: "prometheus-alertmanager",
+    debian: "prometheus-alertmanager",
+    why: "the test of alerts",
+};
 /// Used to change clusters through Git commits.
-pub const GIT: Package = Package { program: "git", debian: "git", why: "changes by commits" };
+pub const GIT: Package = Package {
+    program: "git",
+    debian: "git",
+    why: "changes by commits",
+};
 /// The server for the test of commits over SSH.
-pub const SSHD: Package = Package { program: "sshd", debian: "openssh-server", why: "the test of commits over ssh" };
-pub const PROTOC: Package = Package { program: "protoc", debian: "protobuf-compiler", why: "the gRPC client for etcd" };
+pub const SSHD: Package = Package {
+    program: "sshd",
+    debian: "openssh-server",
+    why: "the test of commits over ssh",
+};
+pub const PROTOC: Package = Package {
+    program: "protoc",
+    debian: "protobuf-compiler",
+    why: "the gRPC client for etcd",
+};
 /// Gives processes their own networks, so that a test can separate them.
-pub const IPROUTE: Package = Package { program: "ip", debian: "iproute2", why: "partitions in the coordinator's chaos test" };
+pub const IPROUTE: Package = Package {
+    program: "ip",
+    debian: "iproute2",
+    why: "partitions in the coordinator's chaos test",
+};
 
 /// Folders with programs that may not be on the user's PATH.
 const MORE_FOLDERS: [&str; 3] = ["/usr/local/bin", "/usr/bin", "/usr/sbin"];
@@ -50,9 +108,16 @@ const MORE_FOLDERS: [&str; 3] = ["/usr/local/bin", "/usr/bin", "/usr/sbin"];
 /// Returns the path of a program.
 pub fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().filter_map(Result::ok);
-    let folders = std::env::split_paths(&path).chain(MORE_FOLDERS.map(PathBuf::from)).chain(versions.map(|v| v.path().join("bin")));
-    folders.map(|folder| folder.join(program)).find(|file| file.is_file())
+    let versions = std::fs::read_dir("/usr/lib/postgresql")
+        .into_iter()
+        .flatten()
+        .filter_map(Result::ok);
+    let folders = std::env::split_paths(&path)
+        .chain(MORE_FOLDERS.map(PathBuf::from))
+        .chain(versions.map(|v| v.path().join("bin")));
+    folders
+        .map(|folder| folder.join(program))
+        .find(|file| file.is_file())
 }
 
 pub fn is_installed(program: &str) -> bool {
@@ -69,10 +134,18 @@ pub fn ensure(wanted: &[Package]) -> anyhow::Result<()> {
         return Ok(());
     }
     let names: Vec<_> = missing.iter().map(|p| p.debian).collect();
-    let list = missing.iter().map(|p| format!("{} (for {})", p.debian, p.why)).collect::<Vec<_>>().join(", ");
+    let list = missing
+        .iter()
+        .map(|p| format!("{} (for {})", p.debian, p.why))
+        .collect::<Vec<_>>()
+        .join(", ");
     install(&names, &list)?;
     match missing.iter().find(|p| !is_installed(p.program)) {
-        Some(package) => bail!("{} was installed, but `{}` is still missing", package.debian, package.program),
+        Some(package) => bail!(
+            "{} was installed, but `{}` is still missing",
+            package.debian,
+            package.program
+        ),
         None => Ok(()),
     }
 }
@@ -87,13 +160,24 @@ pub fn ensure_venv() -> anyhow::Result<()> {
     if can_make_venvs() {
         return Ok(());
     }
-    install(&["python3-venv"], "python3-venv (for the tests that run Python packages)")?;
-    if can_make_venvs() { Ok(()) } else { bail!("python3-venv was installed, but `python3 -m venv` still does not work") }
+    install(
+        &["python3-venv"],
+        "python3-venv (for the tests that run Python packages)",
+    )?;
+    if can_make_venvs() {
+        Ok(())
+    } else {
+        bail!("python3-venv was installed, but `python3 -m venv` still does not work")
+    }
 }
 
 fn can_make_venvs() -> bool {
     let mut python = Command::new("python3");
-    python.args(["-c", "import ensurepip, venv"]).stderr(Stdio::null()).status().is_ok_and(|status| status.success())
+    python
+        .args(["-c", "import ensurepip, venv"])
+        .stderr(Stdio::null())
+        .status()
+        .is_ok_and(|status| status.success())
 }
 
 fn install(names: &[&str], list: &str) -> anyhow::Result<()> {
@@ -103,20 +187,42 @@ fn install(names: &[&str], list: &str) -> anyhow::Result<()> {
     let sudo: &[&str] = match (is_root(), is_installed("sudo")) {
         (true, _) => &[],
         (false, true) => &["sudo"],
-        (false, false) => bail!("please install as root: apt-get install {}", names.join(" ")),
+        (false, false) => bail!(
+            "please install as root: apt-get install {}",
+            names.join(" ")
+        ),
     };
     println!("installing {list}");
     apt(sudo, &["update", "-q"])?;
-    apt(sudo, &[&["install", "-y", "-q", "--no-install-recommends"], names].concat())
+    apt(
+        sudo,
+        &[&["install", "-y", "-q", "--no-install-recommends"], names].concat(),
+    )
 }
 
 fn is_root() -> bool {
-    Command::new("id").arg("-u").output().is_ok_and(|out| out.stdout.trim_ascii() == b"0")
+    Command::new("id")
+        .arg("-u")
+        .output()
+        .is_ok_and(|out| out.stdout.trim_ascii() == b"0")
 }
 
 fn apt(sudo: &[&str], args: &[&str]) -> anyhow::Result<()> {
-    let all: Vec<_> = sudo.iter().chain(&["apt-get"]).chain(args).copied().collect();
-    let status = Command::new(all[0]).args(&all[1..]).env("DEBIAN_FRONTEND", "noninteractive").stdout(Stdio::null()).status();
+    let all: Vec<_> = sudo
+        .iter()
+        .chain(&["apt-get"])
+        .chain(args)
+        .copied()
+        .collect();
+    let status = Command::new(all[0])
+        .args(&all[1..])
+        .env("DEBIAN_FRONTEND", "noninteractive")
+        .stdout(Stdio::null())
+        .status();
     let status = status.with_context(|| format!("`{}` cannot be run", all.join(" ")))?;
-    if status.success() { Ok(()) } else { bail!("`{}` ended with {status}", all.join(" ")) }
+    if status.success() {
+        Ok(())
+    } else {
+        bail!("`{}` ended with {status}", all.join(" "))
+    }
 }

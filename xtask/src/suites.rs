@@ -39,7 +39,14 @@ const WITHOUT_PLANTED_FAULTS: &[&str] = &[
     "warnings",
 ];
 const FORMAT: &[&str] = &["fmt", "--all", "--check"];
-const LINTS: &[&str] = &["clippy", "--locked", "--all-targets", "--", "--deny", "warnings"];
+const LINTS: &[&str] = &[
+    "clippy",
+    "--locked",
+    "--all-targets",
+    "--",
+    "--deny",
+    "warnings",
+];
 
 /// Test programs that only compute and do not depend on real time, the longest first.
 const CPU_BOUND: &[&str] = &[
@@ -62,9 +69,21 @@ const CPU_BOUND: &[&str] = &[
 
 /// Randomised tests that run longer with `--thorough`: source, variable and value.
 const THOROUGH: &[(&str, &str, &str)] = &[
-    ("loadtest/simulation/mesh/tests/mesh_seeds.rs", "PICKET_SIM_SEEDS", "100"),
-    ("loadtest/simulation/coordinator/tests/seeds.rs", "PICKET_SIM_SEEDS", "2000"),
-    ("tests/chaos/tests/fuzz_requests.rs", "PICKET_FUZZ_INPUTS", "10000000"),
+    (
+        "loadtest/simulation/mesh/tests/mesh_seeds.rs",
+        "PICKET_SIM_SEEDS",
+        "100",
+    ),
+    (
+        "loadtest/simulation/coordinator/tests/seeds.rs",
+        "PICKET_SIM_SEEDS",
+        "2000",
+    ),
+    (
+        "tests/chaos/tests/fuzz_requests.rs",
+        "PICKET_FUZZ_INPUTS",
+        "10000000",
+    ),
     ("tests/chaos/tests/chaos.rs", "PICKET_CHAOS_SECONDS", "600"),
 ];
 
@@ -81,13 +100,17 @@ struct Stages {
 
 impl Stages {
     fn new() -> Self {
-        Self { begun: Instant::now(), times: Vec::new() }
+        Self {
+            begun: Instant::now(),
+            times: Vec::new(),
+        }
     }
 
     /// Ends the current stage and starts the next one.
     fn end(&mut self, name: &'static str) {
         let total: Duration = self.times.iter().map(|(_, took)| *took).sum();
-        self.times.push((name, self.begun.elapsed().saturating_sub(total)));
+        self.times
+            .push((name, self.begun.elapsed().saturating_sub(total)));
     }
 }
 
@@ -98,7 +121,11 @@ impl Drop for Stages {
         for (name, took) in &self.times {
             println!("{name:<18} {:>6.1} min", took.as_secs_f64() / 60.0);
         }
-        println!("{:<18} {:>6.1} min", "all", self.begun.elapsed().as_secs_f64() / 60.0);
+        println!(
+            "{:<18} {:>6.1} min",
+            "all",
+            self.begun.elapsed().as_secs_f64() / 60.0
+        );
     }
 }
 
@@ -148,7 +175,10 @@ pub fn test(thorough: bool) -> Result<()> {
     )?;
     stages.end("running tests");
     drop(stages);
-    println!("{} passed, {} failed, {} ignored", tally.passed, tally.failed, tally.ignored);
+    println!(
+        "{} passed, {} failed, {} ignored",
+        tally.passed, tally.failed, tally.ignored
+    );
     ensure!(tally.failed == 0, "tests failed; each is named above");
     Ok(())
 }
@@ -171,13 +201,29 @@ pub fn check(base: Option<&str>) -> Result<()> {
         return Ok(());
     }
     println!("of {}", changed.join(", "));
-    let selection: Vec<&str> = changed.iter().flat_map(|name| ["--package", name.as_str()]).chain(["--lib", "--bins"]).collect();
+    let selection: Vec<&str> = changed
+        .iter()
+        .flat_map(|name| ["--package", name.as_str()])
+        .chain(["--lib", "--bins"])
+        .collect();
     let programs = test_programs::build(&selection)?;
     let workers = std::thread::available_parallelism().map_or(2, usize::from);
-    let tally = test_programs::run(programs, &Options { cpu_bound: &[], environment: Vec::new(), settings: &[], limit: LIMIT, workers })?;
+    let tally = test_programs::run(
+        programs,
+        &Options {
+            cpu_bound: &[],
+            environment: Vec::new(),
+            settings: &[],
+            limit: LIMIT,
+            workers,
+        },
+    )?;
     stages.end("unit tests");
     drop(stages);
-    println!("{} passed, {} failed, {} ignored", tally.passed, tally.failed, tally.ignored);
+    println!(
+        "{} passed, {} failed, {} ignored",
+        tally.passed, tally.failed, tally.ignored
+    );
     ensure!(tally.failed == 0, "tests failed; each is named above");
     Ok(())
 }
@@ -185,8 +231,15 @@ pub fn check(base: Option<&str>) -> Result<()> {
 /// Runs cargo for one stage.
 fn run(name: &'static str, arguments: &[&str], stages: &mut Stages) -> Result<()> {
     heading(name);
-    let status = cargo().args(arguments).status().context("cargo cannot be run")?;
-    ensure!(status.success(), "{name}: cargo {} failed", arguments.join(" "));
+    let status = cargo()
+        .args(arguments)
+        .status()
+        .context("cargo cannot be run")?;
+    ensure!(
+        status.success(),
+        "{name}: cargo {} failed",
+        arguments.join(" ")
+    );
     stages.end(name);
     Ok(())
 }
@@ -205,16 +258,33 @@ fn changed_packages(base: Option<&str>) -> Result<Vec<String>> {
     };
     let tracked = git(&["diff", "--name-only", "--relative", base.trim()])?;
     let new = git(&["ls-files", "--others", "--exclude-standard"])?;
-    let metadata = cargo().args(["metadata", "--locked", "--no-deps", "--format-version", "1"]).output().context("cargo cannot be run")?;
-    ensure!(metadata.status.success(), "cargo metadata failed: {}", String::from_utf8_lossy(&metadata.stderr));
+    let metadata = cargo()
+        .args(["metadata", "--locked", "--no-deps", "--format-version", "1"])
+        .output()
+        .context("cargo cannot be run")?;
+    ensure!(
+        metadata.status.success(),
+        "cargo metadata failed: {}",
+        String::from_utf8_lossy(&metadata.stderr)
+    );
     let metadata: serde_json::Value = serde_json::from_slice(&metadata.stdout)?;
     let root = workspace();
     let mut packages = Vec::new();
-    for package in metadata["packages"].as_array().context("cargo metadata lists no packages")? {
+    for package in metadata["packages"]
+        .as_array()
+        .context("cargo metadata lists no packages")?
+    {
         let (name, manifest) = (package["name"].as_str(), package["manifest_path"].as_str());
-        let folder = manifest.and_then(|path| Path::new(path).parent()).context("a package has no manifest")?;
-        let folder = folder.strip_prefix(&root).context("a package is outside the workspace")?;
-        packages.push((folder.to_string_lossy().into_owned(), name.context("a package has no name")?.to_owned()));
+        let folder = manifest
+            .and_then(|path| Path::new(path).parent())
+            .context("a package has no manifest")?;
+        let folder = folder
+            .strip_prefix(&root)
+            .context("a package is outside the workspace")?;
+        packages.push((
+            folder.to_string_lossy().into_owned(),
+            name.context("a package has no name")?.to_owned(),
+        ));
     }
     Ok(owners(tracked.lines().chain(new.lines()), &packages))
 }
@@ -225,10 +295,19 @@ fn owners<'a>(files: impl Iterator<Item = &'a str>, packages: &[(String, String)
     // The page can only be compiled for browsers.
     const NOT_TESTED: &str = "picket-dashboard-ui";
     let mut found: Vec<String> = files
-        .filter(|file| file.ends_with(".rs") || file.ends_with(".toml") || file.ends_with(".yaml") || file.ends_with(".cedar"))
+        .filter(|file| {
+            file.ends_with(".rs")
+                || file.ends_with(".toml")
+                || file.ends_with(".yaml")
+                || file.ends_with(".cedar")
+        })
         .filter_map(|file| {
             let holds = |folder: &&(String, String)| Path::new(file).starts_with(&folder.0);
-            packages.iter().filter(holds).max_by_key(|(folder, _)| folder.len()).map(|(_, name)| name.clone())
+            packages
+                .iter()
+                .filter(holds)
+                .max_by_key(|(folder, _)| folder.len())
+                .map(|(_, name)| name.clone())
         })
         .filter(|name| name != NOT_TESTED)
         .collect();
@@ -238,9 +317,17 @@ fn owners<'a>(files: impl Iterator<Item = &'a str>, packages: &[(String, String)
 }
 
 fn git(arguments: &[&str]) -> Result<String> {
-    let output = Command::new("git").args(arguments).current_dir(workspace()).output().context("git cannot be run")?;
+    let output = Command::new("git")
+        .args(arguments)
+        .current_dir(workspace())
+        .output()
+        .context("git cannot be run")?;
     if !output.status.success() {
-        bail!("git {}: {}", arguments.join(" "), String::from_utf8_lossy(&output.stderr).trim());
+        bail!(
+            "git {}: {}",
+            arguments.join(" "),
+            String::from_utf8_lossy(&output.stderr).trim()
+        );
     }
     Ok(String::from_utf8(output.stdout)?)
 }
@@ -251,17 +338,32 @@ mod tests {
 
     #[test]
     fn file_belongs_to_innermost_package() {
-        let packages = [("", "picket"), ("coordinator", "picket-coordinator"), ("coordinator/client", "picket-coordinator-client")]
-            .map(|(folder, name)| (folder.to_owned(), name.to_owned()));
-        let files = ["coordinator/client/src/lib.rs", "coordinator/src/api.rs", "coordinator/src/node.rs", "README.md"];
-        assert_eq!(owners(files.into_iter(), &packages), ["picket-coordinator", "picket-coordinator-client"]);
+        let packages = [
+            ("", "picket"),
+            ("coordinator", "picket-coordinator"),
+            ("coordinator/client", "picket-coordinator-client"),
+        ]
+        .map(|(folder, name)| (folder.to_owned(), name.to_owned()));
+        let files = [
+            "coordinator/client/src/lib.rs",
+            "coordinator/src/api.rs",
+            "coordinator/src/node.rs",
+            "README.md",
+        ];
+        assert_eq!(
+            owners(files.into_iter(), &packages),
+            ["picket-coordinator", "picket-coordinator-client"]
+        );
         assert_eq!(owners(["src/main.rs"].into_iter(), &packages), ["picket"]);
     }
 
     #[test]
     fn listed_test_sources_exist() {
-        let sources =
-            CPU_BOUND.iter().copied().chain(THOROUGH.iter().map(|(source, ..)| *source)).filter(|source| *source != "documentation");
+        let sources = CPU_BOUND
+            .iter()
+            .copied()
+            .chain(THOROUGH.iter().map(|(source, ..)| *source))
+            .filter(|source| *source != "documentation");
         for source in sources {
             assert!(workspace().join(source).exists(), "{source} does not exist");
         }

@@ -73,16 +73,28 @@ pub fn build(selection: &[&str]) -> Result<Vec<TestProgram>> {
         .context("cargo cannot be run")?;
     let root = workspace();
     let (mut programs, mut warnings) = (Vec::new(), 0_u32);
-    for line in child.stdout.take().into_iter().flat_map(|messages| BufReader::new(messages).lines()) {
+    for line in child
+        .stdout
+        .take()
+        .into_iter()
+        .flat_map(|messages| BufReader::new(messages).lines())
+    {
         let line = line?;
-        let message: Message = serde_json::from_str(&line).with_context(|| format!("unexpected cargo message: {line}"))?;
+        let message: Message = serde_json::from_str(&line)
+            .with_context(|| format!("unexpected cargo message: {line}"))?;
         if let Some(Diagnostic { level, rendered }) = &message.message {
             eprintln!("{}", rendered.as_deref().unwrap_or_default());
             warnings += u32::from(level == "warning");
         }
-        programs.extend(program(message, &root).with_context(|| format!("unexpected cargo message: {line}"))?);
+        programs.extend(
+            program(message, &root).with_context(|| format!("unexpected cargo message: {line}"))?,
+        );
     }
-    ensure!(child.wait()?.success(), "the tests do not compile: cargo test {}", selection.join(" "));
+    ensure!(
+        child.wait()?.success(),
+        "the tests do not compile: cargo test {}",
+        selection.join(" ")
+    );
     ensure!(warnings == 0, "the build has warnings; see above");
     Ok(programs)
 }
@@ -92,33 +104,55 @@ pub fn build(selection: &[&str]) -> Result<Vec<TestProgram>> {
 fn clippy_driver() -> PathBuf {
     const NAME: &str = "clippy-driver";
     let beside = std::env::var_os("CARGO").map(|cargo| Path::new(&cargo).with_file_name(NAME));
-    beside.filter(|path| path.exists()).unwrap_or_else(|| PathBuf::from(NAME))
+    beside
+        .filter(|path| path.exists())
+        .unwrap_or_else(|| PathBuf::from(NAME))
 }
 
 /// Returns the test program that a message announces, or `None` if it announces none.
 fn program(message: Message, root: &Path) -> Result<Option<TestProgram>> {
-    if message.reason != "compiler-artifact" || !message.profile.is_some_and(|profile| profile.test) {
+    if message.reason != "compiler-artifact" || !message.profile.is_some_and(|profile| profile.test)
+    {
         return Ok(None);
     }
-    let Some(executable) = message.executable else { return Ok(None) };
+    let Some(executable) = message.executable else {
+        return Ok(None);
+    };
     let source = message.target.context("missing target")?.src_path;
     let manifest = message.manifest_path.context("missing manifest path")?;
-    let folder = manifest.parent().context("the manifest has no parent folder")?.to_path_buf();
-    let source = source.strip_prefix(root).unwrap_or(&source).to_string_lossy().into_owned();
+    let folder = manifest
+        .parent()
+        .context("the manifest has no parent folder")?
+        .to_path_buf();
+    let source = source
+        .strip_prefix(root)
+        .unwrap_or(&source)
+        .to_string_lossy()
+        .into_owned();
     // Cargo sets this variable for tests, and some use it to find files. It must not be set
     // where cargo itself runs, because ring's build script depends on it and everything that
     // uses ring would be rebuilt.
     let environment = vec![("CARGO_MANIFEST_DIR", folder.clone())];
-    Ok(Some(TestProgram { source, command: vec![executable], folder, environment }))
+    Ok(Some(TestProgram {
+        source,
+        command: vec![executable],
+        folder,
+        environment,
+    }))
 }
 
 /// Returns the examples in the documentation as a test program. Only cargo can run them.
 pub fn documentation(selection: &[&str]) -> TestProgram {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let arguments = ["test", "--locked", "--doc", "--quiet"].iter().chain(selection).map(PathBuf::from);
+    let arguments = ["test", "--locked", "--doc", "--quiet"]
+        .iter()
+        .chain(selection)
+        .map(PathBuf::from);
     TestProgram {
         source: "documentation".to_owned(),
-        command: std::iter::once(PathBuf::from(program)).chain(arguments).collect(),
+        command: std::iter::once(PathBuf::from(program))
+            .chain(arguments)
+            .collect(),
         folder: workspace(),
         // Uses the same compiler as the other tests; otherwise the workspace
         // would be compiled again.
@@ -167,10 +201,20 @@ struct ProgramQueue {
 
 impl ProgramQueue {
     fn new(programs: Vec<TestProgram>, cpu_bound: &[&str]) -> Self {
-        let rank = |program: &TestProgram| cpu_bound.iter().position(|source| *source == program.source);
-        let (mut computes, timed): (Vec<_>, Vec<_>) = programs.into_iter().partition(|program| rank(program).is_some());
+        let rank = |program: &TestProgram| {
+            cpu_bound
+                .iter()
+                .position(|source| *source == program.source)
+        };
+        let (mut computes, timed): (Vec<_>, Vec<_>) = programs
+            .into_iter()
+            .partition(|program| rank(program).is_some());
         computes.sort_by_key(rank);
-        Self { cpu_bound: computes.into(), timed: timed.into(), timed_is_running: false }
+        Self {
+            cpu_bound: computes.into(),
+            timed: timed.into(),
+            timed_is_running: false,
+        }
     }
 
     /// Returns the next program, and true if it only computes. Returns `None` if only programs with
@@ -192,29 +236,45 @@ impl ProgramQueue {
 /// Returns an error if a program cannot be started, or if `cpu_bound` names one that was not built.
 pub fn run(programs: Vec<TestProgram>, options: &Options<'_>) -> Result<Tally> {
     for source in options.cpu_bound {
-        ensure!(programs.iter().any(|program| program.source == *source), "no test program is built from {source}; was it renamed?");
+        ensure!(
+            programs.iter().any(|program| program.source == *source),
+            "no test program is built from {source}; was it renamed?"
+        );
     }
     let waiting = Mutex::new(ProgramQueue::new(programs, options.cpu_bound));
     let total = Mutex::new(Tally::default());
     std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..options.workers).map(|_| scope.spawn(|| worker(&waiting, &total, options))).collect();
-        workers.into_iter().try_for_each(|worker| worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        let workers: Vec<_> = (0..options.workers)
+            .map(|_| scope.spawn(|| worker(&waiting, &total, options)))
+            .collect();
+        workers.into_iter().try_for_each(|worker| {
+            worker
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })
     })?;
     Ok(total.into_inner().unwrap_or_else(PoisonError::into_inner))
 }
 
-fn worker(waiting: &Mutex<ProgramQueue>, total: &Mutex<Tally>, options: &Options<'_>) -> Result<()> {
+fn worker(
+    waiting: &Mutex<ProgramQueue>,
+    total: &Mutex<Tally>,
+    options: &Options<'_>,
+) -> Result<()> {
     let lock = || waiting.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
         // In the condition of a `while let`, the lock would be held while the program runs.
         let next = lock().next();
-        let Some((program, computes)) = next else { return Ok(()) };
+        let Some((program, computes)) = next else {
+            return Ok(());
+        };
         let begun = Instant::now();
         let ended = run_one(&program, computes, options);
         if !computes {
             lock().timed_is_running = false;
         }
-        let (success, output) = ended.with_context(|| format!("cannot run the tests of {}", program.source))?;
+        let (success, output) =
+            ended.with_context(|| format!("cannot run the tests of {}", program.source))?;
         let mut tally = tally(&output);
         if !success && tally.failed == 0 {
             tally.failed = 1;
@@ -222,7 +282,11 @@ fn worker(waiting: &Mutex<ProgramQueue>, total: &Mutex<Tally>, options: &Options
         let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
         total.add(&tally);
         let Tally { passed, failed, .. } = tally;
-        println!("{:>7.1} s  {passed:>4} passed  {failed} failed  {}", begun.elapsed().as_secs_f64(), program.source);
+        println!(
+            "{:>7.1} s  {passed:>4} passed  {failed} failed  {}",
+            begun.elapsed().as_secs_f64(),
+            program.source
+        );
         if !success {
             println!("{}", failure_output(&output));
         }
@@ -240,13 +304,26 @@ fn run_one(program: &TestProgram, computes: bool, options: &Options<'_>) -> Resu
         Command::new(words.next().context("the command is empty")?)
     };
     remove_package_env(&mut command);
-    let settings = options.settings.iter().filter(|(source, ..)| *source == program.source);
+    let settings = options
+        .settings
+        .iter()
+        .filter(|(source, ..)| *source == program.source);
     let (mut reader, writer) = std::io::pipe()?;
     command
         .args(words)
         .current_dir(&program.folder)
-        .envs(program.environment.iter().map(|(name, value)| (name, value)))
-        .envs(options.environment.iter().map(|(name, value)| (name, value)))
+        .envs(
+            program
+                .environment
+                .iter()
+                .map(|(name, value)| (name, value)),
+        )
+        .envs(
+            options
+                .environment
+                .iter()
+                .map(|(name, value)| (name, value)),
+        )
         .envs(settings.map(|(_, name, value)| (name, value)))
         .stdin(Stdio::null())
         .stdout(writer.try_clone()?)
@@ -265,7 +342,10 @@ fn run_one(program: &TestProgram, computes: bool, options: &Options<'_>) -> Resu
         Err(_) => {
             child.kill()?;
             child.wait()?;
-            Ok((false, format!("timed out after {} minutes", options.limit.as_secs() / 60)))
+            Ok((
+                false,
+                format!("timed out after {} minutes", options.limit.as_secs() / 60),
+            ))
         }
     }
 }
@@ -273,9 +353,15 @@ fn run_one(program: &TestProgram, computes: bool, options: &Options<'_>) -> Resu
 /// Adds up the result lines: `test result: ok. 3 passed; 0 failed; 1 ignored; …`.
 fn tally(output: &str) -> Tally {
     let mut total = Tally::default();
-    for line in output.lines().filter_map(|line| line.strip_prefix("test result: ")) {
+    for line in output
+        .lines()
+        .filter_map(|line| line.strip_prefix("test result: "))
+    {
         let count = |what: &str| {
-            let words: Vec<_> = line.split([' ', ';']).filter(|word| !word.is_empty()).collect();
+            let words: Vec<_> = line
+                .split([' ', ';'])
+                .filter(|word| !word.is_empty())
+                .collect();
             let at = words.iter().position(|word| *word == what)?;
             words.get(at.checked_sub(1)?)?.parse::<u64>().ok()
         };
@@ -290,7 +376,9 @@ fn tally(output: &str) -> Tally {
 
 /// Returns what a failed program printed about its failures, or else the end of its output.
 fn failure_output(output: &str) -> String {
-    let about = output.find("\nfailures:\n").map_or(output, |at| &output[at..]);
+    let about = output
+        .find("\nfailures:\n")
+        .map_or(output, |at| &output[at..]);
     let lines: Vec<_> = about.lines().collect();
     lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
 }
@@ -309,7 +397,13 @@ mod tests {
     }
 
     fn options<'a>(cpu_bound: &'a [&'a str]) -> Options<'a> {
-        Options { cpu_bound, environment: Vec::new(), settings: &[], limit: Duration::from_secs(60), workers: 2 }
+        Options {
+            cpu_bound,
+            environment: Vec::new(),
+            settings: &[],
+            limit: Duration::from_secs(60),
+            workers: 2,
+        }
     }
 
     #[test]
@@ -333,21 +427,34 @@ mod tests {
         );
         assert_eq!(program(&artifact(false, r#""/t/b""#)), None);
         assert_eq!(program(&artifact(false, "null")), None);
-        assert_eq!(program(r#"{"reason":"build-finished","success":true}"#), None);
+        assert_eq!(
+            program(r#"{"reason":"build-finished","success":true}"#),
+            None
+        );
     }
 
     #[test]
     fn results_are_summed_up() {
         let output = "running 2 tests\n\ntest result: ok. 2 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out; finished in 0.00s\n\
                       test result: FAILED. 3 passed; 4 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.00s\n";
-        assert_eq!(tally(output), Tally { passed: 5, failed: 4, ignored: 1 });
+        assert_eq!(
+            tally(output),
+            Tally {
+                passed: 5,
+                failed: 4,
+                ignored: 1
+            }
+        );
         assert_eq!(tally("Segmentation fault"), Tally::default());
     }
 
     #[test]
     fn schedules_timed_programs_serially_and_longest_first() {
         let [a, b, short, long] = ["a", "b", "short", "long"].map(|source| script(source, ""));
-        let mut waiting = ProgramQueue::new(vec![a.clone(), b.clone(), short.clone(), long.clone()], &["long", "short"]);
+        let mut waiting = ProgramQueue::new(
+            vec![a.clone(), b.clone(), short.clone(), long.clone()],
+            &["long", "short"],
+        );
         assert_eq!(waiting.next(), Some((a, false)));
         assert_eq!(waiting.next(), Some((long, true)));
         waiting.timed_is_running = false;
@@ -358,17 +465,41 @@ mod tests {
 
     #[test]
     fn counts_crash_as_failure() {
-        let passes = script("passes", "echo 'test result: ok. 7 passed; 0 failed; 0 ignored'");
+        let passes = script(
+            "passes",
+            "echo 'test result: ok. 7 passed; 0 failed; 0 ignored'",
+        );
         let crashes = script("crashes", "exit 3");
         let tally = run(vec![passes.clone(), crashes], &options(&["passes"])).unwrap();
-        assert_eq!(tally, Tally { passed: 7, failed: 1, ignored: 0 });
+        assert_eq!(
+            tally,
+            Tally {
+                passed: 7,
+                failed: 1,
+                ignored: 0
+            }
+        );
         assert!(run(vec![passes], &options(&["renamed"])).is_err());
     }
 
     #[test]
     fn kills_program_after_timeout() {
         let hangs = script("hangs", "exec cat /dev/zero > /dev/null");
-        let tally = run(vec![hangs], &Options { limit: Duration::from_millis(200), ..options(&[]) }).unwrap();
-        assert_eq!(tally, Tally { passed: 0, failed: 1, ignored: 0 });
+        let tally = run(
+            vec![hangs],
+            &Options {
+                limit: Duration::from_millis(200),
+                ..options(&[])
+            },
+        )
+        .unwrap();
+        assert_eq!(
+            tally,
+            Tally {
+                passed: 0,
+                failed: 1,
+                ignored: 0
+            }
+        );
     }
 }

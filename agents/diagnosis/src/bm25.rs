@@ -29,7 +29,11 @@ impl Bm25 {
                 *counts.entry(word).or_insert(0) += 1;
             }
             for (word, count) in counts {
-                index.postings.entry(word).or_default().push((number, count));
+                index
+                    .postings
+                    .entry(word)
+                    .or_default()
+                    .push((number, count));
             }
         }
         let total: usize = index.lengths.iter().sum();
@@ -42,7 +46,9 @@ impl Bm25 {
     pub fn scores(&self, query: &str) -> Vec<f64> {
         let mut scores = vec![0.0; self.lengths.len()];
         for word in distinct(query) {
-            let Some(found) = self.postings.get(&word) else { continue };
+            let Some(found) = self.postings.get(&word) else {
+                continue;
+            };
             let rarity = self.rarity(found.len());
             for (number, count) in found {
                 scores[*number] += rarity * self.weight(*count, self.lengths[*number]);
@@ -57,7 +63,8 @@ impl Bm25 {
         let words = terms(text);
         let score = |word: String| {
             let count = words.iter().filter(|other| **other == word).count() as u32;
-            self.rarity(self.postings.get(&word).map_or(0, Vec::len)) * self.weight(count, words.len())
+            self.rarity(self.postings.get(&word).map_or(0, Vec::len))
+                * self.weight(count, words.len())
         };
         distinct(query).into_iter().map(score).sum()
     }
@@ -87,12 +94,18 @@ mod tests {
 
     #[test]
     fn weighs_rare_terms_and_matches_plurals() {
-        let index = Bm25::new(["the volume fills up", "the pod restarts, the pod waits", "the pod is killed for memory"]);
+        let index = Bm25::new([
+            "the volume fills up",
+            "the pod restarts, the pod waits",
+            "the pod is killed for memory",
+        ]);
         let scores = index.scores("volumes");
         assert!(scores[0] > 0.0 && scores[1] == 0.0 && scores[2] == 0.0);
         let scores = index.scores("pod memory");
         assert!(scores[2] > scores[1] && scores[1] > scores[0]);
-        assert!((index.score_of("pod memory", "the pod is killed for memory") - scores[2]).abs() < 1e-9);
+        assert!(
+            (index.score_of("pod memory", "the pod is killed for memory") - scores[2]).abs() < 1e-9
+        );
         assert!(index.score_of("pod", "nothing").abs() < 1e-9);
         assert!(Bm25::new([]).scores("x").is_empty());
     }

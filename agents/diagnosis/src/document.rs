@@ -33,12 +33,23 @@ pub enum KnowledgeError {
 /// Parses a document. `id` is the file's name without its extension.
 pub fn parse_document(id: &str, text: &str) -> Result<Document, KnowledgeError> {
     if text.len() > DOCUMENT_MAX_BYTES {
-        return Err(KnowledgeError::TooLong { document: id.to_owned(), bytes: text.len() });
+        return Err(KnowledgeError::TooLong {
+            document: id.to_owned(),
+            bytes: text.len(),
+        });
     }
-    let wrong = |line: usize, why: String| KnowledgeError::Line { document: id.to_owned(), line, why };
+    let wrong = |line: usize, why: String| KnowledgeError::Line {
+        document: id.to_owned(),
+        line,
+        why,
+    };
     let mut lines = text.lines().enumerate();
     if lines.next().map(|(_, line)| line.trim_end()) != Some("---") {
-        return Err(wrong(1, "expected `---`, the start of the front matter (title, kind, cause, remedies)".to_owned()));
+        return Err(wrong(
+            1,
+            "expected `---`, the start of the front matter (title, kind, cause, remedies)"
+                .to_owned(),
+        ));
     }
     let (mut title, mut cause, mut remedies, mut seen) = (None, None, Vec::new(), Vec::new());
     let mut body_from = None;
@@ -52,35 +63,68 @@ pub fn parse_document(id: &str, text: &str) -> Result<Document, KnowledgeError> 
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        let (key, value) = line.split_once(':').ok_or_else(|| wrong(number, format!("expected `key: value`, found `{line}`")))?;
+        let (key, value) = line
+            .split_once(':')
+            .ok_or_else(|| wrong(number, format!("expected `key: value`, found `{line}`")))?;
         let (key, value) = (key.trim(), unquoted(value.trim()));
         if seen.contains(&key) {
             return Err(wrong(number, format!("`{key}` is given twice")));
         }
         seen.push(key);
         match key {
-            "title" if value.is_empty() => return Err(wrong(number, "the title is empty".to_owned())),
+            "title" if value.is_empty() => {
+                return Err(wrong(number, "the title is empty".to_owned()));
+            }
             "title" => title = Some(value.to_owned()),
             "kind" if matches!(value, "runbook" | "post-mortem") => {}
-            "kind" => return Err(wrong(number, format!("`{value}` is not a document kind; expected runbook or post-mortem"))),
-            "cause" => cause = Some(named_cause(value).ok_or_else(|| wrong(number, unknown_cause(value)))?),
+            "kind" => {
+                return Err(wrong(
+                    number,
+                    format!("`{value}` is not a document kind; expected runbook or post-mortem"),
+                ));
+            }
+            "cause" => {
+                cause = Some(named_cause(value).ok_or_else(|| wrong(number, unknown_cause(value)))?)
+            }
             "remedies" => remedies = named_remedies(value).map_err(|why| wrong(number, why))?,
-            _ => return Err(wrong(number, format!("unknown key `{key}`; expected one of {KEYS}"))),
+            _ => {
+                return Err(wrong(
+                    number,
+                    format!("unknown key `{key}`; expected one of {KEYS}"),
+                ));
+            }
         }
     }
-    let body_from =
-        body_from.ok_or_else(|| wrong(text.lines().count().max(1), "the front matter does not end: expected `---`".to_owned()))?;
-    let title = title.ok_or_else(|| wrong(body_from, "the front matter has no `title`".to_owned()))?;
+    let body_from = body_from.ok_or_else(|| {
+        wrong(
+            text.lines().count().max(1),
+            "the front matter does not end: expected `---`".to_owned(),
+        )
+    })?;
+    let title =
+        title.ok_or_else(|| wrong(body_from, "the front matter has no `title`".to_owned()))?;
     let body: Vec<_> = lines.map(|(_, line)| line).collect();
     let body = body.join("\n").trim().to_owned();
     if body.is_empty() {
-        return Err(wrong(body_from, "nothing follows the front matter".to_owned()));
+        return Err(wrong(
+            body_from,
+            "nothing follows the front matter".to_owned(),
+        ));
     }
-    Ok(Document { id: DocumentId::from(id), title, cause, remedies, text: body })
+    Ok(Document {
+        id: DocumentId::from(id),
+        title,
+        cause,
+        remedies,
+        text: body,
+    })
 }
 
 fn unquoted(value: &str) -> &str {
-    value.strip_prefix('"').and_then(|v| v.strip_suffix('"')).unwrap_or(value)
+    value
+        .strip_prefix('"')
+        .and_then(|v| v.strip_suffix('"'))
+        .unwrap_or(value)
 }
 
 fn named_cause(value: &str) -> Option<Cause> {
@@ -89,7 +133,10 @@ fn named_cause(value: &str) -> Option<Cause> {
 
 fn unknown_cause(value: &str) -> String {
     let known: Vec<_> = Cause::ALL.iter().map(|c| c.as_str()).collect();
-    format!("`{value}` is not in the catalogue of causes ({}); omit the key for any other cause", known.join(", "))
+    format!(
+        "`{value}` is not in the catalogue of causes ({}); omit the key for any other cause",
+        known.join(", ")
+    )
 }
 
 fn named_remedies(value: &str) -> Result<Vec<RemediationKind>, String> {
@@ -102,10 +149,16 @@ fn named_remedies(value: &str) -> Result<Vec<RemediationKind>, String> {
         .map(str::trim)
         .filter(|name| !name.is_empty())
         .map(|name| {
-            RemediationKind::ALL.into_iter().find(|kind| kind.as_str() == name).ok_or_else(|| {
-                let known: Vec<_> = RemediationKind::ALL.iter().map(|k| k.as_str()).collect();
-                format!("`{name}` is not a remedy; expected one of {}", known.join(", "))
-            })
+            RemediationKind::ALL
+                .into_iter()
+                .find(|kind| kind.as_str() == name)
+                .ok_or_else(|| {
+                    let known: Vec<_> = RemediationKind::ALL.iter().map(|k| k.as_str()).collect();
+                    format!(
+                        "`{name}` is not a remedy; expected one of {}",
+                        known.join(", ")
+                    )
+                })
         })
         .collect()
 }
@@ -128,20 +181,47 @@ mod tests {
     fn errors_name_the_line_and_what_to_do() {
         let cases = [
             ("no front matter", "line 1: expected `---`"),
-            ("---\ntitle: a\ncolour: red\n---\nx", "line 3: unknown key `colour`; expected one of title"),
-            ("---\ntitle: a\ncause: gremlins\n---\nx", "line 3: `gremlins` is not in the catalogue"),
-            ("---\ntitle: a\nremedies: scale\n---\nx", "line 3: expected a list"),
-            ("---\ntitle: a\nremedies: [reboot]\n---\nx", "line 3: `reboot` is not a remedy"),
-            ("---\ntitle: a\ntitle: b\n---\nx", "line 3: `title` is given twice"),
-            ("---\nkind: runbook\n---\nx", "line 3: the front matter has no `title`"),
+            (
+                "---\ntitle: a\ncolour: red\n---\nx",
+                "line 3: unknown key `colour`; expected one of title",
+            ),
+            (
+                "---\ntitle: a\ncause: gremlins\n---\nx",
+                "line 3: `gremlins` is not in the catalogue",
+            ),
+            (
+                "---\ntitle: a\nremedies: scale\n---\nx",
+                "line 3: expected a list",
+            ),
+            (
+                "---\ntitle: a\nremedies: [reboot]\n---\nx",
+                "line 3: `reboot` is not a remedy",
+            ),
+            (
+                "---\ntitle: a\ntitle: b\n---\nx",
+                "line 3: `title` is given twice",
+            ),
+            (
+                "---\nkind: runbook\n---\nx",
+                "line 3: the front matter has no `title`",
+            ),
             ("---\ntitle: a\n", "line 2: the front matter does not end"),
             ("---\ntitle: a\n---\n", "line 3: nothing follows"),
-            ("---\nkind: novel\n---\nx", "line 2: `novel` is not a document kind"),
+            (
+                "---\nkind: novel\n---\nx",
+                "line 2: `novel` is not a document kind",
+            ),
         ];
         for (text, expected) in cases {
             let error = parse_document("doc", text).unwrap_err().to_string();
-            assert!(error.starts_with("doc, ") && error.contains(expected), "{error} does not say {expected}");
+            assert!(
+                error.starts_with("doc, ") && error.contains(expected),
+                "{error} does not say {expected}"
+            );
         }
-        assert!(matches!(parse_document("d", &"x".repeat(DOCUMENT_MAX_BYTES + 1)), Err(KnowledgeError::TooLong { .. })));
+        assert!(matches!(
+            parse_document("d", &"x".repeat(DOCUMENT_MAX_BYTES + 1)),
+            Err(KnowledgeError::TooLong { .. })
+        ));
     }
 }

@@ -49,7 +49,8 @@ pub struct Settings {
     pub min_confidence: f64,
     /// The same for a cause whose remedy cannot be undone.
     pub min_confidence_irreversible: f64,
-    /// Maximum age of evidence, in ms. For a service that reports rarely, it is extended to three of its reporting intervals.
+    /// Maximum age of evidence, in ms. For a service that reports rarely, it is extended to three
+    /// of its reporting intervals.
     pub evidence_ttl_ms: i64,
     /// If the measurements of this period show no harm, the incident counts as fading. The default
     /// covers slightly more than two measurement windows.
@@ -90,7 +91,10 @@ pub struct EvidenceEngine {
 impl EvidenceEngine {
     #[must_use]
     pub const fn new(retriever: Arc<Retriever>, settings: Settings) -> Self {
-        Self { retriever, settings }
+        Self {
+            retriever,
+            settings,
+        }
     }
 
     #[must_use]
@@ -102,21 +106,50 @@ impl EvidenceEngine {
     ///
     /// # Errors
     /// Returns an error if the retriever's embedder fails.
-    pub fn diagnose_now(&self, incident: &Incident, context: &DiagnosisContext) -> PortResult<Diagnosis> {
-        self.examine(incident, context).map(|analysis| analysis.diagnosis)
+    pub fn diagnose_now(
+        &self,
+        incident: &Incident,
+        context: &DiagnosisContext,
+    ) -> PortResult<Diagnosis> {
+        self.examine(incident, context)
+            .map(|analysis| analysis.diagnosis)
     }
 
     /// Same as [`Self::diagnose_now`], but also returns all candidates.
-    pub(crate) fn examine(&self, incident: &Incident, context: &DiagnosisContext) -> PortResult<Analysis> {
+    pub(crate) fn examine(
+        &self,
+        incident: &Incident,
+        context: &DiagnosisContext,
+    ) -> PortResult<Analysis> {
         let fresh = self.without_stale_anomalies(incident, context);
         if fresh.anomalies.is_empty() {
-            let diagnosis = Self::abstain(incident, context, &Calibrator::default(), &[], Abstention::Stale);
-            return Ok(Analysis { diagnosis, weighed: Vec::new(), fresh: incident.clone() });
+            let diagnosis = Self::abstain(
+                incident,
+                context,
+                &Calibrator::default(),
+                &[],
+                Abstention::Stale,
+            );
+            return Ok(Analysis {
+                diagnosis,
+                weighed: Vec::new(),
+                fresh: incident.clone(),
+            });
         }
-        if let Some(idle) = fresh.anomalies.first().filter(|_| !fresh.anomalies.iter().any(Anomaly::is_established)) {
-            let why = Abstention::TooEarly { why: describe_idle_time(idle) };
+        if let Some(idle) = fresh
+            .anomalies
+            .first()
+            .filter(|_| !fresh.anomalies.iter().any(Anomaly::is_established))
+        {
+            let why = Abstention::TooEarly {
+                why: describe_idle_time(idle),
+            };
             let diagnosis = Self::abstain(incident, context, &Calibrator::default(), &[], why);
-            return Ok(Analysis { diagnosis, weighed: Vec::new(), fresh });
+            return Ok(Analysis {
+                diagnosis,
+                weighed: Vec::new(),
+                fresh,
+            });
         }
         // The calibrator is fitted to the judged incidents. Without any, it does not
         // change the probabilities.
@@ -124,7 +157,11 @@ impl EvidenceEngine {
         let mut weighed = weigh(&fresh, context, &rank(&fresh, context));
         let mut diagnosis = self.conclude(&fresh, context, &calibrator, &mut weighed)?;
         crate::team::cite(&self.retriever, &fresh, &mut diagnosis)?;
-        Ok(Analysis { diagnosis, weighed, fresh })
+        Ok(Analysis {
+            diagnosis,
+            weighed,
+            fresh,
+        })
     }
 
     fn conclude(
@@ -137,33 +174,75 @@ impl EvidenceEngine {
         let confidence = |candidate: &ScoredCause| calibrator.apply(candidate.probability);
         // Overlapping faults can have several true causes. Prefer those that this agent handles,
         // then those on the service with the main symptom.
-        let mut sure: Vec<_> =
-            (0..weighed.len()).filter(|i| confidence(&weighed[*i]) >= self.required_confidence(weighed[*i].cause)).collect();
+        let mut sure: Vec<_> = (0..weighed.len())
+            .filter(|i| confidence(&weighed[*i]) >= self.required_confidence(weighed[*i].cause))
+            .collect();
         sure.sort_by(|a, b| {
-            let order = |w: &ScoredCause| (w.cause.agent() != incident.agent, w.service != incident.service);
-            order(&weighed[*a]).cmp(&order(&weighed[*b])).then(weighed[*b].score.total_cmp(&weighed[*a].score))
+            let order = |w: &ScoredCause| {
+                (
+                    w.cause.agent() != incident.agent,
+                    w.service != incident.service,
+                )
+            };
+            order(&weighed[*a])
+                .cmp(&order(&weighed[*b]))
+                .then(weighed[*b].score.total_cmp(&weighed[*a].score))
         });
         let leading = sure.first().map(|i| weighed[*i].cause);
         if let Some(why) = self_healing_reason(incident, context, leading, &self.settings) {
-            return Ok(Self::abstain(incident, context, calibrator, weighed, Abstention::SelfHealing { why }));
+            return Ok(Self::abstain(
+                incident,
+                context,
+                calibrator,
+                weighed,
+                Abstention::SelfHealing { why },
+            ));
         }
         let mut against = None;
         for index in sure.into_iter().take(TRIED_MAX) {
             assign_ids(&mut weighed[index].evidence);
             let chosen = &weighed[index];
-            let protected = context.facts.as_ref().and_then(|f| f.services.get(&chosen.service)).is_some_and(|s| s.protected);
-            let action = if protected { None } else { remedy_of(chosen, incident, context) };
+            let protected = context
+                .facts
+                .as_ref()
+                .and_then(|f| f.services.get(&chosen.service))
+                .is_some_and(|s| s.protected);
+            let action = if protected {
+                None
+            } else {
+                remedy_of(chosen, incident, context)
+            };
             let passages = self.passages(incident, chosen, action.as_ref())?;
             let checked = check_no_rival(chosen)
                 .and_then(|()| reject_repeated_failure(chosen, action.as_ref(), context))
-                .and_then(|()| validate(&chosen.hypothesis(), action.as_ref(), &chosen.evidence, &passages, incident, context));
+                .and_then(|()| {
+                    validate(
+                        &chosen.hypothesis(),
+                        action.as_ref(),
+                        &chosen.evidence,
+                        &passages,
+                        incident,
+                        context,
+                    )
+                });
             match checked {
                 Ok(documents) => {
-                    let found = build_diagnosis(incident, context, weighed, index, action, protected, documents, &passages);
-                    return Ok(Diagnosis { confidence: confidence(&weighed[index]), ..found });
+                    let found = build_diagnosis(
+                        incident, context, weighed, index, action, protected, documents, &passages,
+                    );
+                    return Ok(Diagnosis {
+                        confidence: confidence(&weighed[index]),
+                        ..found
+                    });
                 }
-                Err(Rejection::Contradicted(why)) => against = against.or(Some(Abstention::Contradicted { why })),
-                Err(Rejection::Rivalled(rival)) => against = against.or(Some(Abstention::Ambiguous { between: [chosen.cause, rival] })),
+                Err(Rejection::Contradicted(why)) => {
+                    against = against.or(Some(Abstention::Contradicted { why }))
+                }
+                Err(Rejection::Rivalled(rival)) => {
+                    against = against.or(Some(Abstention::Ambiguous {
+                        between: [chosen.cause, rival],
+                    }))
+                }
                 // Skip this candidate without giving a reason.
                 Err(Rejection::NoCause | Rejection::Uncited) => {}
             }
@@ -173,39 +252,74 @@ impl EvidenceEngine {
     }
 
     /// Searches the knowledge base for passages about a candidate and its remedy.
-    pub(crate) fn passages(&self, incident: &Incident, chosen: &ScoredCause, action: Option<&Action>) -> PortResult<Vec<Passage>> {
-        let mut found = self.retriever.search(&query(incident, chosen, action), self.settings.top_k)?;
-        if !found.iter().any(|passage| supports(passage, chosen.cause, action)) {
+    pub(crate) fn passages(
+        &self,
+        incident: &Incident,
+        chosen: &ScoredCause,
+        action: Option<&Action>,
+    ) -> PortResult<Vec<Passage>> {
+        let mut found = self
+            .retriever
+            .search(&query(incident, chosen, action), self.settings.top_k)?;
+        if !found
+            .iter()
+            .any(|passage| supports(passage, chosen.cause, action))
+        {
             // With many symptoms, their words can outweigh those of the cause, so search
             // for the cause alone too.
-            found.extend(self.retriever.search(&cause_terms(chosen, action).join(". "), self.settings.top_k)?);
+            found.extend(
+                self.retriever
+                    .search(&cause_terms(chosen, action).join(". "), self.settings.top_k)?,
+            );
         }
         Ok(found)
     }
 
-    /// Removes anomalies that are too old to be evidence, and those that began after `context.now`, because the data about them are not
-    /// complete yet. An alert holds until it is resolved. While the newest measured anomaly is fresh, the age of the others is counted from
-    /// it and not from now. Anomalies that were seen together therefore expire together, and the diagnosis does not change in between.
+    /// Removes anomalies that are too old to be evidence, and those that began after `context.now`,
+    /// because the data about them are not complete yet. An alert holds until it is resolved. While
+    /// the newest measured anomaly is fresh, the age of the others is counted from it and not from
+    /// now. Anomalies that were seen together therefore expire together, and the diagnosis does not
+    /// change in between.
     fn without_stale_anomalies(&self, incident: &Incident, context: &DiagnosisContext) -> Incident {
         let mut fresh = incident.clone();
         let ttl_ms = |a: &Anomaly| window_ms(self.settings.evidence_ttl_ms, 3, &a.service, context);
-        let measured = incident.anomalies.iter().filter(|a| a.alert_level().is_none() && a.onset <= context.now);
-        let newest = measured.filter(|a| context.now.since_ms(a.last_seen) <= ttl_ms(a)).map(|a| a.last_seen.min(context.now)).max();
-        let is_fresh = |a: &Anomaly| a.onset <= context.now && newest.is_some_and(|newest| newest.since_ms(a.last_seen) <= ttl_ms(a));
-        fresh.anomalies.retain(|a| a.alert_level().is_some() || is_fresh(a));
+        let measured = incident
+            .anomalies
+            .iter()
+            .filter(|a| a.alert_level().is_none() && a.onset <= context.now);
+        let newest = measured
+            .filter(|a| context.now.since_ms(a.last_seen) <= ttl_ms(a))
+            .map(|a| a.last_seen.min(context.now))
+            .max();
+        let is_fresh = |a: &Anomaly| {
+            a.onset <= context.now
+                && newest.is_some_and(|newest| newest.since_ms(a.last_seen) <= ttl_ms(a))
+        };
+        fresh
+            .anomalies
+            .retain(|a| a.alert_level().is_some() || is_fresh(a));
         fresh
     }
 
     /// Returns the confidence needed to name this cause, 0 to 1.
     pub(crate) fn required_confidence(&self, cause: Cause) -> f64 {
-        match cause.remedies().first().map(|kind: &RemediationKind| kind.reversibility()) {
-            Some(Reversibility::None) => self.settings.min_confidence.max(self.settings.min_confidence_irreversible),
+        match cause
+            .remedies()
+            .first()
+            .map(|kind: &RemediationKind| kind.reversibility())
+        {
+            Some(Reversibility::None) => self
+                .settings
+                .min_confidence
+                .max(self.settings.min_confidence_irreversible),
             _ => self.settings.min_confidence,
         }
     }
 
     fn abstention_reason(&self, calibrator: &Calibrator, weighed: &[ScoredCause]) -> Abstention {
-        let Some(best) = weighed.first() else { return Abstention::UnknownCause };
+        let Some(best) = weighed.first() else {
+            return Abstention::UnknownCause;
+        };
         if let Some(second) = weighed.get(1) {
             let together = best.probability + second.probability;
             // Causes that do not exclude each other can add up to more than 1. Then there are two
@@ -214,13 +328,17 @@ impl EvidenceEngine {
                 && second.probability >= AMBIGUOUS_SECOND
                 && (AMBIGUOUS_TOGETHER..=1.0).contains(&together)
             {
-                return Abstention::Ambiguous { between: [best.cause, second.cause] };
+                return Abstention::Ambiguous {
+                    between: [best.cause, second.cause],
+                };
             }
         }
         if best.probability < UNKNOWN_BELOW {
             return Abstention::UnknownCause;
         }
-        Abstention::LowConfidence { percent: (calibrator.apply(best.probability) * 100.0).floor() as u8 }
+        Abstention::LowConfidence {
+            percent: (calibrator.apply(best.probability) * 100.0).floor() as u8,
+        }
     }
 
     fn abstain(
@@ -231,14 +349,22 @@ impl EvidenceEngine {
         why: Abstention,
     ) -> Diagnosis {
         let best = weighed.first();
-        let mut evidence: Vec<Evidence> = best.map(|b| b.evidence.iter().take(EVIDENCE_MAX / 2).cloned().collect()).unwrap_or_default();
-        evidence.extend(incident.anomalies.iter().take(EVIDENCE_MAX - evidence.len()).map(|a| Evidence {
-            id: String::new(),
-            source: EvidenceSource::Anomaly,
-            text: format!("{}: {} ({})", a.service.name, words(a.symptom), figures(a)),
-            weight: 0.0,
-            at: a.last_seen,
-        }));
+        let mut evidence: Vec<Evidence> = best
+            .map(|b| b.evidence.iter().take(EVIDENCE_MAX / 2).cloned().collect())
+            .unwrap_or_default();
+        evidence.extend(
+            incident
+                .anomalies
+                .iter()
+                .take(EVIDENCE_MAX - evidence.len())
+                .map(|a| Evidence {
+                    id: String::new(),
+                    source: EvidenceSource::Anomaly,
+                    text: format!("{}: {} ({})", a.service.name, words(a.symptom), figures(a)),
+                    weight: 0.0,
+                    at: a.last_seen,
+                }),
+        );
         assign_ids(&mut evidence);
         Diagnosis {
             incident: incident.id.clone(),
@@ -247,7 +373,11 @@ impl EvidenceEngine {
             verdict: Verdict::Abstained { why },
             confidence: best.map_or(0.0, |b| calibrator.apply(b.probability)),
             evidence,
-            ranking: weighed.iter().take(RANKING_MAX).map(ScoredCause::candidate).collect(),
+            ranking: weighed
+                .iter()
+                .take(RANKING_MAX)
+                .map(ScoredCause::candidate)
+                .collect(),
             documents: Vec::new(),
             reasoner: "evidence".to_owned(),
             latency_ms: 0.0,
@@ -268,12 +398,19 @@ pub(crate) struct Analysis {
 }
 
 impl DiagnosticEngine for EvidenceEngine {
-    async fn diagnose(&self, incident: &Incident, context: &DiagnosisContext) -> PortResult<Diagnosis> {
+    async fn diagnose(
+        &self,
+        incident: &Incident,
+        context: &DiagnosisContext,
+    ) -> PortResult<Diagnosis> {
         self.diagnose_now(incident, context)
     }
 }
 
-#[allow(clippy::too_many_arguments, reason = "the parts of a diagnosis, put together once")]
+#[allow(
+    clippy::too_many_arguments,
+    reason = "the parts of a diagnosis, put together once"
+)]
 fn build_diagnosis(
     incident: &Incident,
     context: &DiagnosisContext,
@@ -285,18 +422,34 @@ fn build_diagnosis(
     passages: &[Passage],
 ) -> Diagnosis {
     let chosen = &weighed[index];
-    let why_not = context.readings.get(&chosen.service).and_then(|readings| obstacle(chosen.cause, readings, object(incident, chosen)));
-    let why_not = why_not.or_else(|| manual_rollback_reason(chosen.cause, &chosen.service, incident, context));
-    let takes_all = action.as_ref().is_some_and(|action| takes_all_pods(action, context));
-    let mut evidence: Vec<_> = chosen.evidence.iter().take(EVIDENCE_MAX - PASSAGES_CITED - 1).cloned().collect();
-    let supporting = passages.iter().filter(|p| documents.contains(&p.document)).take(PASSAGES_CITED);
-    evidence.extend(find_post_mortem(chosen, action.as_ref(), context).map(|post_mortem| Evidence {
-        id: format!("e{}", evidence.len() + 1),
-        source: EvidenceSource::Knowledge,
-        text: describe_post_mortem(post_mortem),
-        weight: 0.0,
-        at: post_mortem.at,
-    }));
+    let why_not = context
+        .readings
+        .get(&chosen.service)
+        .and_then(|readings| obstacle(chosen.cause, readings, object(incident, chosen)));
+    let why_not = why_not
+        .or_else(|| manual_rollback_reason(chosen.cause, &chosen.service, incident, context));
+    let takes_all = action
+        .as_ref()
+        .is_some_and(|action| takes_all_pods(action, context));
+    let mut evidence: Vec<_> = chosen
+        .evidence
+        .iter()
+        .take(EVIDENCE_MAX - PASSAGES_CITED - 1)
+        .cloned()
+        .collect();
+    let supporting = passages
+        .iter()
+        .filter(|p| documents.contains(&p.document))
+        .take(PASSAGES_CITED);
+    evidence.extend(
+        find_post_mortem(chosen, action.as_ref(), context).map(|post_mortem| Evidence {
+            id: format!("e{}", evidence.len() + 1),
+            source: EvidenceSource::Knowledge,
+            text: describe_post_mortem(post_mortem),
+            weight: 0.0,
+            at: post_mortem.at,
+        }),
+    );
     for passage in supporting {
         evidence.push(Evidence {
             id: format!("e{}", evidence.len() + 1),
@@ -307,12 +460,30 @@ fn build_diagnosis(
         });
     }
     let mut ranking = vec![chosen.candidate()];
-    ranking.extend(weighed.iter().enumerate().filter(|(i, _)| *i != index).map(|(_, w)| w.candidate()).take(RANKING_MAX - 1));
+    ranking.extend(
+        weighed
+            .iter()
+            .enumerate()
+            .filter(|(i, _)| *i != index)
+            .map(|(_, w)| w.candidate())
+            .take(RANKING_MAX - 1),
+    );
     Diagnosis {
         incident: incident.id.clone(),
         at: context.now,
-        sentence: sentence::found(incident, chosen, action.as_ref(), protected, why_not.as_deref(), takes_all),
-        verdict: Verdict::Cause { cause: chosen.cause, service: chosen.service.clone(), action },
+        sentence: sentence::found(
+            incident,
+            chosen,
+            action.as_ref(),
+            protected,
+            why_not.as_deref(),
+            takes_all,
+        ),
+        verdict: Verdict::Cause {
+            cause: chosen.cause,
+            service: chosen.service.clone(),
+            action,
+        },
         confidence: chosen.probability,
         evidence,
         ranking,
@@ -338,12 +509,19 @@ pub(crate) fn object<'a>(incident: &'a Incident, chosen: &ScoredCause) -> Option
         Cause::MemoryLimitTooLow => Symptom::OomKilled,
         _ => return None,
     };
-    incident.anomalies.iter().filter(|a| a.service == chosen.service && a.symptom == symptom).find_map(|a| a.object.as_deref())
+    incident
+        .anomalies
+        .iter()
+        .filter(|a| a.service == chosen.service && a.symptom == symptom)
+        .find_map(|a| a.object.as_deref())
 }
 
 /// Returns search terms for the cause and its remedy.
 fn cause_terms(chosen: &ScoredCause, action: Option<&Action>) -> Vec<String> {
-    let mut parts = vec![chosen.cause.as_str().replace('_', " "), cause_words(chosen.cause).to_owned()];
+    let mut parts = vec![
+        chosen.cause.as_str().replace('_', " "),
+        cause_words(chosen.cause).to_owned(),
+    ];
     parts.extend(action.map(|a| a.kind().as_str().replace('_', " ")));
     parts
 }
@@ -351,9 +529,17 @@ fn cause_terms(chosen: &ScoredCause, action: Option<&Action>) -> Vec<String> {
 /// Returns the query for the knowledge base: the cause, its remedy and the symptoms.
 pub(crate) fn query(incident: &Incident, chosen: &ScoredCause, action: Option<&Action>) -> String {
     let mut parts = cause_terms(chosen, action);
-    parts.extend(incident.symptoms_of(&chosen.service).into_iter().map(|s| words(s).to_owned()));
+    parts.extend(
+        incident
+            .symptoms_of(&chosen.service)
+            .into_iter()
+            .map(|s| words(s).to_owned()),
+    );
     // The text of an alert contains the description of its rule and the name of its runbook.
-    let alerts = incident.anomalies.iter().filter(|a| a.service == chosen.service && a.alert_level().is_some());
+    let alerts = incident
+        .anomalies
+        .iter()
+        .filter(|a| a.service == chosen.service && a.alert_level().is_some());
     parts.extend(alerts.take(QUERY_ALERTS_MAX).map(|a| a.series.clone()));
     parts.join(". ")
 }

@@ -13,19 +13,34 @@ const FAILURES_MAX: u32 = 2;
 const FAILURE_TTL_MS: i64 = 86_400_000;
 
 /// Returns the post-mortem about this action for this cause on this service.
-pub(crate) fn find_post_mortem<'a>(chosen: &ScoredCause, action: Option<&Action>, context: &'a DiagnosisContext) -> Option<&'a PostMortem> {
+pub(crate) fn find_post_mortem<'a>(
+    chosen: &ScoredCause,
+    action: Option<&Action>,
+    context: &'a DiagnosisContext,
+) -> Option<&'a PostMortem> {
     let action = action?;
-    context.post_mortems.iter().find(|p| p.is_about(&action.service, chosen.cause, action.kind()))
+    context
+        .post_mortems
+        .iter()
+        .find(|p| p.is_about(&action.service, chosen.cause, action.kind()))
 }
 
 /// Rejects an action that has repeatedly failed to fix the same problem.
-pub(crate) fn reject_repeated_failure(chosen: &ScoredCause, action: Option<&Action>, context: &DiagnosisContext) -> Result<(), Rejection> {
+pub(crate) fn reject_repeated_failure(
+    chosen: &ScoredCause,
+    action: Option<&Action>,
+    context: &DiagnosisContext,
+) -> Result<(), Rejection> {
     match find_post_mortem(chosen, action, context) {
-        Some(p) if p.failures_in_a_row >= FAILURES_MAX && context.now.since_ms(p.at) <= FAILURE_TTL_MS => {
+        Some(p)
+            if p.failures_in_a_row >= FAILURES_MAX
+                && context.now.since_ms(p.at) <= FAILURE_TTL_MS =>
+        {
             let (remedy, cause, service) = (p.remedy, cause_words(p.cause), &p.service.name);
             let (failures, incident) = (p.failures_in_a_row, &p.incident);
             Err(Rejection::Contradicted(format!(
-                "{remedy} did not help against {cause} on {service} the last {failures} times ({incident}: {})",
+                "{remedy} did not help against {cause} on {service} the last {failures} times \
+                 ({incident}: {})",
                 p.outcome
             )))
         }
@@ -35,7 +50,18 @@ pub(crate) fn reject_repeated_failure(chosen: &ScoredCause, action: Option<&Acti
 
 /// Returns one sentence about a post-mortem.
 pub(crate) fn describe_post_mortem(p: &PostMortem) -> String {
-    let helped = if p.recovered { "helped" } else { "did not help" };
-    let times = if p.times > 1 { format!(", tried {} times", p.times) } else { String::new() };
-    format!("post-mortem of {}: {} {helped} ({}){times}", p.incident, p.remedy, p.outcome)
+    let helped = if p.recovered {
+        "helped"
+    } else {
+        "did not help"
+    };
+    let times = if p.times > 1 {
+        format!(", tried {} times", p.times)
+    } else {
+        String::new()
+    };
+    format!(
+        "post-mortem of {}: {} {helped} ({}){times}",
+        p.incident, p.remedy, p.outcome
+    )
 }

@@ -1,24 +1,45 @@
-//! Computes time windows from the reporting interval of a service. Most programs report once a minute, and an effect gets the time of the
-//! report that shows it.
+//! Computes time windows from the reporting interval of a service. Most programs report once a
+//! minute, and an effect gets the time of the report that shows it.
 
 use picket_core::ids::ServiceId;
 use picket_core::ports::DiagnosisContext;
 
-/// Collectors read the usage of containers at least this often by default, however rarely programs report.
+/// Collectors read the usage of containers at least this often by default, however rarely programs
+/// report.
 const CONTAINERS_EVERY_MS: i64 = 20_000;
 
-/// Returns `least_ms`, or the duration of `reports` readings of the service's containers if that is longer.
-pub(crate) fn container_window_ms(least_ms: i64, reports: i64, service: &ServiceId, context: &DiagnosisContext) -> i64 {
-    let reported = context.readings.get(service).and_then(|readings| readings.requests_reported);
-    reported.map_or(least_ms, |(_, every_ms)| least_ms.max(every_ms.min(CONTAINERS_EVERY_MS) * reports))
+/// Returns `least_ms`, or the duration of `reports` readings of the service's containers if that is
+/// longer.
+pub(crate) fn container_window_ms(
+    least_ms: i64,
+    reports: i64,
+    service: &ServiceId,
+    context: &DiagnosisContext,
+) -> i64 {
+    let reported = context
+        .readings
+        .get(service)
+        .and_then(|readings| readings.requests_reported);
+    reported.map_or(least_ms, |(_, every_ms)| {
+        least_ms.max(every_ms.min(CONTAINERS_EVERY_MS) * reports)
+    })
 }
 
-/// Returns `least_ms`, or the duration of `reports` reporting intervals of the service if that is longer.
-pub(crate) fn window_ms(least_ms: i64, reports: i64, service: &ServiceId, context: &DiagnosisContext) -> i64 {
-    every_ms(service, context).map_or(least_ms, |every_ms| least_ms.max(every_ms.saturating_mul(reports)))
+/// Returns `least_ms`, or the duration of `reports` reporting intervals of the service if that is
+/// longer.
+pub(crate) fn window_ms(
+    least_ms: i64,
+    reports: i64,
+    service: &ServiceId,
+    context: &DiagnosisContext,
+) -> i64 {
+    every_ms(service, context).map_or(least_ms, |every_ms| {
+        least_ms.max(every_ms.saturating_mul(reports))
+    })
 }
 
-/// Returns the reporting interval of the service. If it does not report its requests, returns the longest interval of its callers.
+/// Returns the reporting interval of the service. If it does not report its requests, returns the
+/// longest interval of its callers.
 pub(crate) fn every_ms(service: &ServiceId, context: &DiagnosisContext) -> Option<i64> {
     let own = |service: &ServiceId| Some(context.readings.get(service)?.requests_reported?.1);
     own(service).or_else(|| context.graph.callers(service).iter().filter_map(own).max())

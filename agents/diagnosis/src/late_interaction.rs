@@ -29,38 +29,64 @@ impl LateInteraction {
                 *passages_with.entry(*token).or_insert(0) += 1;
             }
         }
-        Self { passages, passages_with }
+        Self {
+            passages,
+            passages_with,
+        }
     }
 
     /// Returns the inverse document frequency, as in BM25.
     fn rarity(&self, token: u32) -> f32 {
-        let (n, df) = (self.passages.len() as f32, self.passages_with.get(&token).copied().unwrap_or(0) as f32);
+        let (n, df) = (
+            self.passages.len() as f32,
+            self.passages_with.get(&token).copied().unwrap_or(0) as f32,
+        );
         (1.0 + (n - df + 0.5) / (df + 0.5)).ln()
     }
 
     /// Chooses and weighs the tokens of a query. Returns `None` if it has none.
     pub fn prepare_query(&self, question: &TokenVectors) -> Option<WeightedQuery> {
-        let mut rarest: Vec<(f32, usize)> = question.tokens().iter().map(|token| self.rarity(*token)).zip(0..).collect();
+        let mut rarest: Vec<(f32, usize)> = question
+            .tokens()
+            .iter()
+            .map(|token| self.rarity(*token))
+            .zip(0..)
+            .collect();
         rarest.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
         rarest.truncate(QUERY_TOKENS_MAX);
         let all: f32 = rarest.iter().map(|(rarity, _)| rarity).sum();
         let places: Vec<_> = rarest.iter().map(|(_, place)| *place).collect();
         let weights = rarest.iter().map(|(rarity, _)| rarity / all).collect();
-        (all > 0.0).then(|| WeightedQuery { tokens: question.only(&places), weights })
+        (all > 0.0).then(|| WeightedQuery {
+            tokens: question.only(&places),
+            weights,
+        })
     }
 
     /// Returns for each token of the query the cosine (-1 to 1) of the most similar token in a
     /// passage. For a passage without tokens, all values are -1.
     pub fn nearest(&self, query: &WeightedQuery, passage: usize) -> Vec<f32> {
-        let nearest = self.passages.get(passage).map(|tokens| query.tokens.nearest_in(tokens)).unwrap_or_default();
-        if nearest.is_empty() { vec![-1.0; query.weights.len()] } else { nearest }
+        let nearest = self
+            .passages
+            .get(passage)
+            .map(|tokens| query.tokens.nearest_in(tokens))
+            .unwrap_or_default();
+        if nearest.is_empty() {
+            vec![-1.0; query.weights.len()]
+        } else {
+            nearest
+        }
     }
 }
 
 impl WeightedQuery {
     /// Returns the weighted mean of these cosines, -1 to 1.
     pub fn score(&self, nearest: &[f32]) -> f64 {
-        self.weights.iter().zip(nearest).map(|(weight, near)| f64::from(weight * near)).sum()
+        self.weights
+            .iter()
+            .zip(nearest)
+            .map(|(weight, near)| f64::from(weight * near))
+            .sum()
     }
 }
 
@@ -71,24 +97,37 @@ mod tests {
     use picket_core::ports::Embedder as _;
 
     fn tokens(text: &str) -> TokenVectors {
-        HashEmbedder.embed_tokens(&[text.to_owned()]).unwrap().remove(0).tokens
+        HashEmbedder
+            .embed_tokens(&[text.to_owned()])
+            .unwrap()
+            .remove(0)
+            .tokens
     }
 
     #[test]
     fn a_rare_token_counts_more_than_a_frequent_one() {
-        let late = LateInteraction::new(["pod memory", "pod disk", "pod network", ""].map(tokens).to_vec());
+        let late = LateInteraction::new(
+            ["pod memory", "pod disk", "pod network", ""]
+                .map(tokens)
+                .to_vec(),
+        );
         let query = late.prepare_query(&tokens("pod disk")).unwrap();
         let score = |passage| query.score(&late.nearest(&query, passage));
         assert!((score(1) - 1.0).abs() < 0.01, "{}", score(1));
         assert!(score(0) < 0.5 && score(0) > 0.0, "{}", score(0));
-        assert!((score(3) + 1.0).abs() < 1e-6 && (score(99) + 1.0).abs() < 1e-6, "an empty or missing passage scores -1");
+        assert!(
+            (score(3) + 1.0).abs() < 1e-6 && (score(99) + 1.0).abs() < 1e-6,
+            "an empty or missing passage scores -1"
+        );
         assert!(late.prepare_query(&tokens("")).is_none());
     }
 
     #[test]
     fn long_query_uses_rarest_tokens() {
         let late = LateInteraction::new(vec![tokens("pod"); 3]);
-        let long: String = (0..2 * QUERY_TOKENS_MAX).map(|n| format!("pod w{n} ")).collect();
+        let long: String = (0..2 * QUERY_TOKENS_MAX)
+            .map(|n| format!("pod w{n} "))
+            .collect();
         let query = late.prepare_query(&tokens(&long)).unwrap();
         assert_eq!(query.tokens.len(), QUERY_TOKENS_MAX);
         assert!(!query.tokens.tokens().contains(&tokens("pod").tokens()[0]));

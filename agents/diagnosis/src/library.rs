@@ -54,5 +54,10 @@ embed_documents![
 /// happen in a tested build.
 #[must_use]
 pub fn shipped() -> Vec<Document> {
-    DOCUMENTS.iter().map(|(id, text)| crate::parse_document(id, text).expect("shipped documents are parsed by a test")).collect()
+    DOCUMENTS
+        .iter()
+        .map(|(id, text)| {
+            crate::parse_document(id, text).expect("shipped documents are parsed by a test")
+        })
+        .collect()
 }

@@ -9,20 +9,32 @@ const MIB: f64 = 1_048_576.0;
 /// Two readings of a memory limit count as equal if their relative difference is at most this.
 const LIMIT_TOLERANCE: f64 = 0.01;
 
-/// Returns the container that was killed for memory: the one that the symptom names, or else the only one with a memory limit.
-pub(crate) fn killed_container<'a>(readings: &'a Readings, named: Option<&str>) -> Option<&'a ContainerReading> {
+/// Returns the container that was killed for memory: the one that the symptom names, or else the
+/// only one with a memory limit.
+pub(crate) fn killed_container<'a>(
+    readings: &'a Readings,
+    named: Option<&str>,
+) -> Option<&'a ContainerReading> {
     if let Some(named) = named {
-        return readings.containers.iter().find(|container| container.name == named);
+        return readings
+            .containers
+            .iter()
+            .find(|container| container.name == named);
     }
-    let mut limited = readings.containers.iter().filter(|container| container.memory_limit_bytes.is_some());
+    let mut limited = readings
+        .containers
+        .iter()
+        .filter(|container| container.memory_limit_bytes.is_some());
     limited.next().filter(|_| limited.next().is_none())
 }
 
-/// Returns why the remedy for this cause would not work, or `None` if nothing is known against it. The diagnosis appends "so I change
-/// nothing" to the text.
+/// Returns why the remedy for this cause would not work, or `None` if nothing is known against it.
+/// The diagnosis appends "so I change nothing" to the text.
 pub(crate) fn obstacle(cause: Cause, readings: &Readings, named: Option<&str>) -> Option<String> {
     match cause {
-        Cause::MemoryLimitTooLow if !readings.containers.is_empty() && killed_container(readings, named).is_none() => {
+        Cause::MemoryLimitTooLow
+            if !readings.containers.is_empty() && killed_container(readings, named).is_none() =>
+        {
             Some("it has several containers, and it is unknown which one was killed".to_owned())
         }
         Cause::OverRequested if !readings.containers.is_empty() => {
@@ -30,29 +42,50 @@ pub(crate) fn obstacle(cause: Cause, readings: &Readings, named: Option<&str>) -
         }
         Cause::MemoryLimitTooLow => {
             let killed = killed_container(readings, named);
-            let limit =
-                killed.map_or(readings.memory_limit_bytes, |container| container.memory_limit_bytes).filter(|limit| *limit > 0.0)?;
-            mistyped_limit(limit)
-                .or_else(|| readings.memory_limit_in_pods_bytes.filter(|_| killed.is_none()).and_then(|given| rewritten(limit, given)))
+            let limit = killed
+                .map_or(readings.memory_limit_bytes, |container| {
+                    container.memory_limit_bytes
+                })
+                .filter(|limit| *limit > 0.0)?;
+            mistyped_limit(limit).or_else(|| {
+                readings
+                    .memory_limit_in_pods_bytes
+                    .filter(|_| killed.is_none())
+                    .and_then(|given| rewritten(limit, given))
+            })
         }
         _ => None,
     }
 }
 
-/// Describes a memory limit that is too small for any container to start, which suggests a mistyped unit.
+/// Describes a memory limit that is too small for any container to start, which suggests a mistyped
+/// unit.
 fn mistyped_limit(limit: f64) -> Option<String> {
     if limit >= MEMORY_MIN_BYTES as f64 {
         return None;
     }
-    let (number, unit) = if limit < 1.0 { (limit * 1000.0, "m") } else { (limit, "") };
-    let meant = if number < 10_000.0 { format!(": {number:.0}M or {number:.0}Mi was probably meant") } else { String::new() };
-    Some(format!("its memory limit of {number:.0}{unit} is {limit} bytes, which looks like a typo{meant}"))
+    let (number, unit) = if limit < 1.0 {
+        (limit * 1000.0, "m")
+    } else {
+        (limit, "")
+    };
+    let meant = if number < 10_000.0 {
+        format!(": {number:.0}M or {number:.0}Mi was probably meant")
+    } else {
+        String::new()
+    };
+    Some(format!(
+        "its memory limit of {number:.0}{unit} is {limit} bytes, which looks like a typo{meant}"
+    ))
 }
 
 fn rewritten(limit: f64, given: f64) -> Option<String> {
     ((given - limit).abs() > LIMIT_TOLERANCE * limit).then(|| {
         let (given, limit) = (given / MIB, limit / MIB);
-        format!("its pods have a memory limit of {given:.0} MiB but the workload specifies {limit:.0} MiB: something overrides the limit")
+        format!(
+            "its pods have a memory limit of {given:.0} MiB but the workload specifies {limit:.0} \
+             MiB: something overrides the limit"
+        )
     })
 }
 
@@ -60,9 +93,15 @@ fn rewritten(limit: f64, given: f64) -> Option<String> {
 pub(crate) fn takes_all_pods(action: &Action, context: &DiagnosisContext) -> bool {
     let replaces = matches!(
         action.kind(),
-        RemediationKind::RolloutRestart | RemediationKind::Rollback | RemediationKind::SetMemoryLimit | RemediationKind::SetResources
+        RemediationKind::RolloutRestart
+            | RemediationKind::Rollback
+            | RemediationKind::SetMemoryLimit
+            | RemediationKind::SetResources
     );
-    let known = context.facts.as_ref().and_then(|facts| facts.services.get(&action.service));
+    let known = context
+        .facts
+        .as_ref()
+        .and_then(|facts| facts.services.get(&action.service));
     replaces && known.is_some_and(|known| known.desired > 0 && known.kept_ready == Some(0))
 }
 
@@ -77,10 +116,14 @@ mod tests {
 
     #[test]
     fn reports_tiny_limit_as_typo() {
-        let limit = |bytes: f64| Readings { memory_limit_bytes: Some(bytes), ..Readings::default() };
+        let limit = |bytes: f64| Readings {
+            memory_limit_bytes: Some(bytes),
+            ..Readings::default()
+        };
         assert_eq!(
             obstacle_text(&limit(0.5), None),
-            "its memory limit of 500m is 0.5 bytes, which looks like a typo: 500M or 500Mi was probably meant"
+            "its memory limit of 500m is 0.5 bytes, which looks like a typo: 500M or 500Mi was \
+             probably meant"
         );
         assert!(obstacle_text(&limit(512.0), None).contains("512Mi was probably meant"));
         assert_eq!(obstacle_text(&limit(64.0 * MIB), None), "");
@@ -93,7 +136,9 @@ mod tests {
             memory_limit_in_pods_bytes: Some(mib * MIB),
             ..Readings::default()
         };
-        assert!(obstacle_text(&pods(16.0), None).starts_with("its pods have a memory limit of 16 MiB but the workload specifies 256 MiB"));
+        assert!(obstacle_text(&pods(16.0), None).starts_with(
+            "its pods have a memory limit of 16 MiB but the workload specifies 256 MiB"
+        ));
         assert_eq!(obstacle_text(&pods(256.0), None), "");
     }
 
@@ -110,7 +155,13 @@ mod tests {
         };
         assert!(obstacle_text(&with(Some(64.0)), None).contains("it is unknown which one"));
         assert_eq!(obstacle_text(&with(Some(64.0)), Some("proxy")), "");
-        assert!(obstacle_text(&with(Some(64.0)), Some("other")).contains("it is unknown which one"));
-        assert_eq!(killed_container(&with(None), None).unwrap().name, "cart", "without a limit none is killed for it");
+        assert!(
+            obstacle_text(&with(Some(64.0)), Some("other")).contains("it is unknown which one")
+        );
+        assert_eq!(
+            killed_container(&with(None), None).unwrap().name,
+            "cart",
+            "without a limit none is killed for it"
+        );
     }
 }

@@ -31,7 +31,11 @@ pub fn cut(number: usize, document: &Document) -> Vec<Chunk> {
     let (mut heading, mut text, mut in_code) = (document.title.clone(), String::new(), false);
     let mut close = |heading: &str, text: &mut String| {
         for part in parts(text.trim()) {
-            chunks.push(Chunk { document: number, heading: heading.to_owned(), text: part });
+            chunks.push(Chunk {
+                document: number,
+                heading: heading.to_owned(),
+                text: part,
+            });
         }
         text.clear();
     };
@@ -75,13 +79,24 @@ mod tests {
 
     #[test]
     fn splits_at_headings_outside_code() {
-        let text =
-            format!("Before.\n\n# First\n\nOne.\n\n```sh\n# a comment\nls\n```\n\n## Second\n\n{0}\n\n{0}\n\n## Empty\n", "x".repeat(700));
-        let document = Document { id: "d".into(), title: "Title".into(), cause: None, remedies: Vec::new(), text };
+        let text = format!(
+            "Before.\n\n# First\n\nOne.\n\n```sh\n# a comment\nls\n```\n\n## Second\n\n{0}\n\n{0}\n\n## Empty\n",
+            "x".repeat(700)
+        );
+        let document = Document {
+            id: "d".into(),
+            title: "Title".into(),
+            cause: None,
+            remedies: Vec::new(),
+            text,
+        };
         let chunks = cut(3, &document);
         let headings: Vec<_> = chunks.iter().map(|c| c.heading.as_str()).collect();
         assert_eq!(headings, ["Title", "First", "Second", "Second"]);
         assert_eq!(chunks[1].text, "One.\n\n```sh\n# a comment\nls\n```");
-        assert!(chunks.iter().all(|c| c.document == 3) && chunks[0].indexed(&document) == "Title. Title. Before.");
+        assert!(
+            chunks.iter().all(|c| c.document == 3)
+                && chunks[0].indexed(&document) == "Title. Title. Before."
+        );
     }
 }

@@ -51,7 +51,11 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
     let mut onset: BTreeMap<&ServiceId, Timestamp> = BTreeMap::new();
     let mut worst: BTreeMap<&ServiceId, (f64, &str)> = BTreeMap::new();
     for anomaly in &incident.anomalies {
-        let score = if anomaly.score.is_finite() { anomaly.score.abs().min(SCORE_CAP) / SCORE_CAP } else { 1.0 };
+        let score = if anomaly.score.is_finite() {
+            anomaly.score.abs().min(SCORE_CAP) / SCORE_CAP
+        } else {
+            1.0
+        };
         let weight = weight(anomaly.symptom) * score;
         *own.entry(&anomaly.service).or_default() += weight;
         if let Some(peer) = &anomaly.peer {
@@ -59,7 +63,9 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
         }
         let first = onset.entry(&anomaly.service).or_insert(anomaly.onset);
         *first = (*first).min(anomaly.onset);
-        let most = worst.entry(&anomaly.service).or_insert((weight, &anomaly.series));
+        let most = worst
+            .entry(&anomaly.service)
+            .or_insert((weight, &anomaly.series));
         if weight > most.0 {
             *most = (weight, &anomaly.series);
         }
@@ -95,30 +101,48 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
                 reasons.push("services that call it deviate too".to_owned());
             }
             if let (Some(first), Some(earliest)) = (onset.get(service), earliest) {
-                let late = first.since_ms(earliest) as f64 / window_ms(ONSET_SPAN_MS, 3, service, context) as f64;
+                let late = first.since_ms(earliest) as f64
+                    / window_ms(ONSET_SPAN_MS, 3, service, context) as f64;
                 score += ONSET_BONUS * (1.0 - late).max(0.0);
                 if late <= 0.0 {
                     reasons.push("it was the first to deviate".to_owned());
                 }
-                if let Some(change) = change_before(service, ChangeKind::Deployment, *first, CHANGE_WINDOW_MS, context) {
+                if let Some(change) = change_before(
+                    service,
+                    ChangeKind::Deployment,
+                    *first,
+                    CHANGE_WINDOW_MS,
+                    context,
+                ) {
                     score += CHANGE_BONUS;
                     reasons.push(format!("it was changed shortly before: {}", change.what));
                 }
             }
-            RankedService { service: (*service).clone(), score, reasons }
+            RankedService {
+                service: (*service).clone(),
+                score,
+                reasons,
+            }
         })
         .collect();
     let best = ranked.iter().map(|r| r.score).fold(0.0, f64::max);
     if best > 0.0 {
         ranked.iter_mut().for_each(|r| r.score /= best);
     }
-    ranked.sort_by(|a, b| b.score.total_cmp(&a.score).then_with(|| a.service.cmp(&b.service)));
+    ranked.sort_by(|a, b| {
+        b.score
+            .total_cmp(&a.score)
+            .then_with(|| a.service.cmp(&b.service))
+    });
     ranked
 }
 
 fn weight(symptom: Symptom) -> f64 {
     match symptom {
-        Symptom::DependencyLatencyHigh | Symptom::DependencyErrorsHigh | Symptom::TrafficLow | Symptom::ErrorLogsHigh => VICTIM_WEIGHT,
+        Symptom::DependencyLatencyHigh
+        | Symptom::DependencyErrorsHigh
+        | Symptom::TrafficLow
+        | Symptom::ErrorLogsHigh => VICTIM_WEIGHT,
         _ if is_local_symptom(symptom) => 1.0,
         _ => SHARED_WEIGHT,
     }
@@ -139,7 +163,10 @@ fn callees_among<'a>(
             }
         }
     }
-    let pointed = incident.anomalies.iter().filter_map(|a| a.peer.as_ref().map(|peer| (&a.service, peer)));
+    let pointed = incident
+        .anomalies
+        .iter()
+        .filter_map(|a| a.peer.as_ref().map(|peer| (&a.service, peer)));
     for (caller, callee) in incident.subgraph.iter().map(|(a, b)| (a, b)).chain(pointed) {
         if own.contains_key(caller) && own.contains_key(callee) && caller != callee {
             found.entry(caller).or_default().insert(callee);

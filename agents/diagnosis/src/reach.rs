@@ -1,4 +1,5 @@
-//! Finds the services that a service can harm or be harmed by, along calls that the graph and the incident show.
+//! Finds the services that a service can harm or be harmed by, along calls that the graph and the
+//! incident show.
 
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
@@ -8,7 +9,11 @@ use std::collections::BTreeSet;
 /// Returns every service that calls this one, directly or indirectly, according to
 /// the graph and the incident.
 #[must_use]
-pub fn callers_of(service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> BTreeSet<ServiceId> {
+pub fn callers_of(
+    service: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> BTreeSet<ServiceId> {
     let mut found: BTreeSet<_> = context.graph.dependants(service).into_keys().collect();
     found.extend(closure(service, incident, false));
     found
@@ -16,19 +21,35 @@ pub fn callers_of(service: &ServiceId, incident: &Incident, context: &DiagnosisC
 
 /// Returns every service that this one calls, directly or indirectly.
 #[must_use]
-pub fn callees_of(service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> BTreeSet<ServiceId> {
+pub fn callees_of(
+    service: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> BTreeSet<ServiceId> {
     let mut found: BTreeSet<_> = context.graph.dependencies(service).into_keys().collect();
     found.extend(closure(service, incident, true));
     found
 }
 
 fn closure(start: &ServiceId, incident: &Incident, down: bool) -> BTreeSet<ServiceId> {
-    let pointed = incident.anomalies.iter().filter_map(|a| a.peer.as_ref().map(|peer| (&a.service, peer)));
-    let calls: Vec<_> = incident.subgraph.iter().map(|(a, b)| (a, b)).chain(pointed).collect();
+    let pointed = incident
+        .anomalies
+        .iter()
+        .filter_map(|a| a.peer.as_ref().map(|peer| (&a.service, peer)));
+    let calls: Vec<_> = incident
+        .subgraph
+        .iter()
+        .map(|(a, b)| (a, b))
+        .chain(pointed)
+        .collect();
     let (mut found, mut todo) = (BTreeSet::new(), vec![start]);
     while let Some(here) = todo.pop() {
         for (caller, callee) in &calls {
-            let (from, to) = if down { (caller, callee) } else { (callee, caller) };
+            let (from, to) = if down {
+                (caller, callee)
+            } else {
+                (callee, caller)
+            };
             if *from == here && *to != start && found.insert((*to).clone()) {
                 todo.push(to);
             }

@@ -40,7 +40,11 @@ impl ScoredCause {
     /// Returns the entry for the ranking in a diagnosis.
     #[must_use]
     pub fn candidate(&self) -> Candidate {
-        Candidate { cause: self.cause, service: self.service.clone(), probability: self.probability }
+        Candidate {
+            cause: self.cause,
+            service: self.service.clone(),
+            probability: self.probability,
+        }
     }
 
     /// Returns a hypothesis that cites all evidence in favour.
@@ -50,7 +54,12 @@ impl ScoredCause {
             cause: Some(self.cause),
             service: self.service.clone(),
             probability: self.probability,
-            citations: self.evidence.iter().filter(|e| e.weight > 0.0).map(|e| e.id.clone()).collect(),
+            citations: self
+                .evidence
+                .iter()
+                .filter(|e| e.weight > 0.0)
+                .map(|e| e.id.clone())
+                .collect(),
             reasoner: "evidence".to_owned(),
             tokens: 0,
             cost_usd: 0.0,
@@ -61,8 +70,16 @@ impl ScoredCause {
 /// Weighs every cause on every ranked service and returns them, most probable first. Causes that
 /// are far less probable than an unknown one are left out.
 #[must_use]
-pub fn weigh(incident: &Incident, context: &DiagnosisContext, ranked: &[RankedService]) -> Vec<ScoredCause> {
-    let shown: BTreeSet<(&ServiceId, Symptom)> = incident.anomalies.iter().map(|a| (&a.service, a.symptom)).collect();
+pub fn weigh(
+    incident: &Incident,
+    context: &DiagnosisContext,
+    ranked: &[RankedService],
+) -> Vec<ScoredCause> {
+    let shown: BTreeSet<(&ServiceId, Symptom)> = incident
+        .anomalies
+        .iter()
+        .map(|a| (&a.service, a.symptom))
+        .collect();
     let mut weighed = Vec::new();
     let mut reach = BTreeMap::new();
     for place in ranked.iter().take(SERVICES_MAX) {
@@ -75,13 +92,23 @@ pub fn weigh(incident: &Incident, context: &DiagnosisContext, ranked: &[RankedSe
             failed_node: failed_node(service, incident),
         };
         for cause in Cause::ALL {
-            if let Some(one) = weigh_one(cause, place, &observer, &mut answers, &shown, &near, context) {
+            if let Some(one) = weigh_one(
+                cause,
+                place,
+                &observer,
+                &mut answers,
+                &shown,
+                &near,
+                context,
+            ) {
                 weighed.push(one);
             }
         }
         reach.insert(service.clone(), near);
     }
-    let shares: Vec<_> = (0..weighed.len()).map(|i| shares(i, &weighed, &reach)).collect();
+    let shares: Vec<_> = (0..weighed.len())
+        .map(|i| shares(i, &weighed, &reach))
+        .collect();
     for (one, (probability, rival)) in weighed.iter_mut().zip(shares) {
         (one.probability, one.rival) = (probability, rival);
     }
@@ -103,8 +130,17 @@ struct Reach {
 
 /// Returns the failed node that an alert of the service names.
 fn failed_node(service: &ServiceId, incident: &Incident) -> Option<String> {
-    let fails = |node: &ServiceId| incident.anomalies.iter().any(|a| &a.service == node && a.symptom == Symptom::NodeUnavailable);
-    let mut named = incident.anomalies.iter().filter(|a| &a.service == service).filter_map(|a| a.peer.as_ref());
+    let fails = |node: &ServiceId| {
+        incident
+            .anomalies
+            .iter()
+            .any(|a| &a.service == node && a.symptom == Symptom::NodeUnavailable)
+    };
+    let mut named = incident
+        .anomalies
+        .iter()
+        .filter(|a| &a.service == service)
+        .filter_map(|a| a.peer.as_ref());
     named.find(|node| fails(node)).map(|node| node.name.clone())
 }
 
@@ -120,13 +156,24 @@ fn weigh_one<'a>(
 ) -> Option<ScoredCause> {
     let service = &place.service;
     let profile = profile(cause);
-    let mut answer = |sign: Sign| answers.entry(sign).or_insert_with(|| observer.observe(sign)).clone();
+    let mut answer = |sign: Sign| {
+        answers
+            .entry(sign)
+            .or_insert_with(|| observer.observe(sign))
+            .clone()
+    };
     let mut score = profile.prior;
     let mut evidence = Vec::new();
     let mut add = |weight: f64, text: String, source: EvidenceSource, at| {
         score += weight;
         if weight.abs() >= EVIDENCE_WEIGHT_MIN {
-            evidence.push(Evidence { id: String::new(), source, text, weight, at });
+            evidence.push(Evidence {
+                id: String::new(),
+                source,
+                text,
+                weight,
+                at,
+            });
         }
     };
     for row in profile.rows {
@@ -139,7 +186,12 @@ fn weigh_one<'a>(
     }
     if !profile.standalone {
         if let Some(node) = &near.failed_node {
-            add(-weights::PROOF, format!("{node} failed, and {} ran on it", service.name), EvidenceSource::Graph, context.now);
+            add(
+                -weights::PROOF,
+                format!("{node} failed, and {} ran on it", service.name),
+                EvidenceSource::Graph,
+                context.now,
+            );
         }
         let why = place.reasons.join("; ");
         let text = format!(
@@ -148,7 +200,12 @@ fn weigh_one<'a>(
             place.score * 100.0,
             if why.is_empty() { "" } else { ": " }
         );
-        add(weights::RANK * place.score, text, EvidenceSource::Graph, context.now);
+        add(
+            weights::RANK * place.score,
+            text,
+            EvidenceSource::Graph,
+            context.now,
+        );
         for (weight, text) in unexplained(cause, profile, service, shown, near) {
             add(weight, text, EvidenceSource::Graph, context.now);
         }
@@ -159,10 +216,22 @@ fn weigh_one<'a>(
     }
     let key = key_symptoms(profile, service, shown);
     evidence.sort_by(|a, b| b.weight.abs().total_cmp(&a.weight.abs()));
-    Some(ScoredCause { cause, service: service.clone(), score, probability: 0.0, rival: None, evidence, key })
+    Some(ScoredCause {
+        cause,
+        service: service.clone(),
+        score,
+        probability: 0.0,
+        rival: None,
+        evidence,
+        key,
+    })
 }
 
-fn key_symptoms(profile: &Profile, service: &ServiceId, shown: &BTreeSet<(&ServiceId, Symptom)>) -> BTreeSet<(ServiceId, Symptom)> {
+fn key_symptoms(
+    profile: &Profile,
+    service: &ServiceId,
+    shown: &BTreeSet<(&ServiceId, Symptom)>,
+) -> BTreeSet<(ServiceId, Symptom)> {
     let mut key = BTreeSet::new();
     for sign in profile.key.iter().flat_map(|group| group.iter()) {
         let of_sign: &[Symptom] = match sign {
@@ -172,15 +241,27 @@ fn key_symptoms(profile: &Profile, service: &ServiceId, shown: &BTreeSet<(&Servi
             Sign::Degraded | Sign::CallersSlow => &[Symptom::LatencyHigh, Symptom::ErrorRateHigh],
             _ => &[],
         };
-        key.extend(of_sign.iter().filter(|s| shown.contains(&(service, **s))).map(|s| (service.clone(), *s)));
+        key.extend(
+            of_sign
+                .iter()
+                .filter(|s| shown.contains(&(service, **s)))
+                .map(|s| (service.clone(), *s)),
+        );
     }
     key
 }
 
 /// Returns true if a cause on `service` can lead to `symptom` on `at`.
-fn explains(cause: Cause, service: &ServiceId, near: &Reach, at: &ServiceId, symptom: Symptom) -> bool {
+fn explains(
+    cause: Cause,
+    service: &ServiceId,
+    near: &Reach,
+    at: &ServiceId,
+    symptom: Symptom,
+) -> bool {
     if at == service {
-        return profile(cause).explains.contains(&symptom) || weights::FOLLOWS_HERE.contains(&symptom);
+        return profile(cause).explains.contains(&symptom)
+            || weights::FOLLOWS_HERE.contains(&symptom);
     }
     (near.callers.contains(at) && weights::FOLLOWS_AT_CALLERS.contains(&symptom))
         || (near.callees.contains(at)
@@ -199,20 +280,35 @@ fn unexplained(
     shown: &BTreeSet<(&ServiceId, Symptom)>,
     near: &Reach,
 ) -> Vec<(f64, String)> {
-    assert!(!profile.standalone, "a cause with its own sensor is not weighed against others' symptoms");
+    assert!(
+        !profile.standalone,
+        "a cause with its own sensor is not weighed against others' symptoms"
+    );
     let mut left = weights::UNEXPLAINED_MAX;
     let mut found = Vec::new();
     let mut services = BTreeSet::new();
     for (at, symptom) in shown.iter().filter(|(_, s)| !is_standalone(*s)) {
-        if explains(cause, service, near, at, *symptom) || (*at != service && !services.insert(*at)) {
+        if explains(cause, service, near, at, *symptom) || (*at != service && !services.insert(*at))
+        {
             continue;
         }
-        let weight = if *at == service { weights::UNEXPLAINED_SYMPTOM } else { weights::UNEXPLAINED_SERVICE }.max(left);
+        let weight = if *at == service {
+            weights::UNEXPLAINED_SYMPTOM
+        } else {
+            weights::UNEXPLAINED_SERVICE
+        }
+        .max(left);
         left -= weight;
         if weight < 0.0 {
             found.push((
                 weight,
-                format!("{} on {} would not explain: {} shows {}", cause_words(cause), service.name, at.name, words(*symptom)),
+                format!(
+                    "{} on {} would not explain: {} shows {}",
+                    cause_words(cause),
+                    service.name,
+                    at.name,
+                    words(*symptom)
+                ),
             ));
         }
     }
@@ -233,21 +329,33 @@ fn rivals(a: &ScoredCause, b: &ScoredCause, reach: &BTreeMap<ServiceId, Reach>) 
         return false;
     }
     let covers = |x: &ScoredCause, y: &ScoredCause| {
-        reach
-            .get(&x.service)
-            .is_some_and(|near| !y.key.is_empty() && y.key.iter().all(|(at, symptom)| explains(x.cause, &x.service, near, at, *symptom)))
+        reach.get(&x.service).is_some_and(|near| {
+            !y.key.is_empty()
+                && y.key
+                    .iter()
+                    .all(|(at, symptom)| explains(x.cause, &x.service, near, at, *symptom))
+        })
     };
     covers(a, b) || covers(b, a) || a.key.is_empty() || b.key.is_empty()
 }
 
 /// Returns a cause's share of the odds among its rivals and the unknown cause, and the
 /// share of its strongest rival.
-fn shares(index: usize, all: &[ScoredCause], reach: &BTreeMap<ServiceId, Reach>) -> (f64, Option<(Cause, f64)>) {
+fn shares(
+    index: usize,
+    all: &[ScoredCause],
+    reach: &BTreeMap<ServiceId, Reach>,
+) -> (f64, Option<(Cause, f64)>) {
     let odds = |score: f64| (score / weights::TEMPERATURE).exp();
     let own = &all[index];
     let mut others = 0.0;
     let mut strongest: Option<(Cause, f64)> = None;
-    for other in all.iter().enumerate().filter(|(i, other)| *i != index && rivals(own, other, reach)).map(|(_, other)| other) {
+    for other in all
+        .iter()
+        .enumerate()
+        .filter(|(i, other)| *i != index && rivals(own, other, reach))
+        .map(|(_, other)| other)
+    {
         let theirs = odds(other.score);
         others += theirs;
         if strongest.is_none_or(|(_, most)| theirs > most) {
@@ -256,7 +364,10 @@ fn shares(index: usize, all: &[ScoredCause], reach: &BTreeMap<ServiceId, Reach>)
     }
     let mine = odds(own.score);
     let all = mine + others + odds(weights::UNKNOWN);
-    ((mine / all).min(weights::CONFIDENCE_MAX), strongest.map(|(cause, theirs)| (cause, theirs / all)))
+    (
+        (mine / all).min(weights::CONFIDENCE_MAX),
+        strongest.map(|(cause, theirs)| (cause, theirs / all)),
+    )
 }
 
 /// Describes a cause so that "on SERVICE" can follow.

@@ -12,24 +12,46 @@ use picket_core::incident::Incident;
 use picket_core::ports::DiagnosisContext;
 
 /// Returns the remedy, which is the same for the built-in reasoner and for language models.
-pub(crate) fn remedy_of(chosen: &ScoredCause, incident: &Incident, context: &DiagnosisContext) -> Option<Action> {
+pub(crate) fn remedy_of(
+    chosen: &ScoredCause,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> Option<Action> {
     // Alerts and security events can concern these objects, but there are no remedies for them.
-    if matches!(chosen.service.kind(), Some("Node" | "Alert" | "PersistentVolumeClaim")) {
+    if matches!(
+        chosen.service.kind(),
+        Some("Node" | "Alert" | "PersistentVolumeClaim")
+    ) {
         return None;
     }
     let object = object(incident, chosen);
-    let shown = |symptom| incident.anomalies.iter().filter(move |a| a.service == chosen.service && a.symptom == symptom);
+    let shown = |symptom| {
+        incident
+            .anomalies
+            .iter()
+            .filter(move |a| a.service == chosen.service && a.symptom == symptom)
+    };
     let is_enough = match chosen.cause {
         // A minor finding of a security sensor does not justify isolating the workload.
-        Cause::SuspiciousWorkload => shown(Symptom::SecurityFinding).any(|a| a.score >= SERIOUS_FINDING_SCORE),
-        // An alert may call a certificate by another name than that of its secret. So the certificate must be measured or appear in the
-        // readings.
+        Cause::SuspiciousWorkload => {
+            shown(Symptom::SecurityFinding).any(|a| a.score >= SERIOUS_FINDING_SCORE)
+        }
+        // An alert may call a certificate by another name than that of its secret. So the
+        // certificate must be measured or appear in the readings.
         Cause::CertificateExpiring => {
-            let is_known =
-                || context.readings.get(&chosen.service).is_some_and(|r| r.certificates.iter().any(|c| Some(c.0.as_str()) == object));
+            let is_known = || {
+                context
+                    .readings
+                    .get(&chosen.service)
+                    .is_some_and(|r| r.certificates.iter().any(|c| Some(c.0.as_str()) == object))
+            };
             shown(Symptom::CertificateExpiring).any(|a| a.alert_level().is_none()) || is_known()
         }
         cause => manual_rollback_reason(cause, &chosen.service, incident, context).is_none(),
     };
-    if is_enough { remedy_for(chosen.cause, &chosen.service, object, context) } else { None }
+    if is_enough {
+        remedy_for(chosen.cause, &chosen.service, object, context)
+    } else {
+        None
+    }
 }

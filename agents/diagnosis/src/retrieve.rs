@@ -47,7 +47,10 @@ impl std::fmt::Debug for Retriever {
         f.debug_struct("Retriever")
             .field("documents", &self.documents.len())
             .field("passages", &self.chunks.len())
-            .field("embedded", &matches!(self.passage_index, PassageIndex::Semantic(_)))
+            .field(
+                "embedded",
+                &matches!(self.passage_index, PassageIndex::Semantic(_)),
+            )
             .field("reranked", &self.scorer.is_some())
             .finish()
     }
@@ -62,31 +65,59 @@ impl Retriever {
         let mut by_id = BTreeMap::new();
         for (number, document) in documents.iter().enumerate() {
             if by_id.insert(document.id.clone(), number).is_some() {
-                return Err(PortError::refused("knowledge base", format!("two documents are called {}", document.id)));
+                return Err(PortError::refused(
+                    "knowledge base",
+                    format!("two documents are called {}", document.id),
+                ));
             }
         }
-        let chunks: Vec<_> = documents.iter().enumerate().flat_map(|(number, document)| cut(number, document)).collect();
-        let texts: Vec<_> = chunks.iter().map(|chunk| chunk.indexed(&documents[chunk.document])).collect();
-        let whole: Vec<_> = documents.iter().map(|document| format!("{}\n{}", document.title, document.text)).collect();
+        let chunks: Vec<_> = documents
+            .iter()
+            .enumerate()
+            .flat_map(|(number, document)| cut(number, document))
+            .collect();
+        let texts: Vec<_> = chunks
+            .iter()
+            .map(|chunk| chunk.indexed(&documents[chunk.document]))
+            .collect();
+        let whole: Vec<_> = documents
+            .iter()
+            .map(|document| format!("{}\n{}", document.title, document.text))
+            .collect();
         let words = Bm25::new(whole.iter().map(String::as_str));
         let passage_index = match embedder {
             None => PassageIndex::Words(Bm25::new(texts.iter().map(String::as_str))),
             Some(embedder) => PassageIndex::Semantic(SemanticIndex::new(embedder, &texts)?),
         };
         let owners = chunks.iter().map(|chunk| chunk.document).collect();
-        Ok(Self { documents, by_id, chunks, owners, words, passage_index, scorer: None, team: None })
+        Ok(Self {
+            documents,
+            by_id,
+            chunks,
+            owners,
+            words,
+            passage_index,
+            scorer: None,
+            team: None,
+        })
     }
 
     /// Sets a scorer that reads the best passages of each search together with the query.
     #[must_use]
     pub fn reranked_by(self, scorer: Arc<dyn PairScorer>) -> Self {
-        Self { scorer: Some(scorer), ..self }
+        Self {
+            scorer: Some(scorer),
+            ..self
+        }
     }
 
     /// Also searches the runbooks of the team.
     #[must_use]
     pub fn with_team(self, team: Arc<dyn TeamLibrary>) -> Self {
-        Self { team: Some(team), ..self }
+        Self {
+            team: Some(team),
+            ..self
+        }
     }
 
     /// Returns true if the runbooks of the team are searched too.
@@ -121,17 +152,43 @@ impl Retriever {
         let (mut scores, embedding, near) = match &self.passage_index {
             PassageIndex::Semantic(semantic_index) => {
                 let asked = semantic_index.embed_query(&query)?;
-                let owners = Owners { of: &self.owners, documents: self.documents.len() };
-                (semantic_index.scores(&asked, &words, &owners), Some(ShortVector::of(&asked.whole)), semantic_index.scale(&asked))
+                let owners = Owners {
+                    of: &self.owners,
+                    documents: self.documents.len(),
+                };
+                (
+                    semantic_index.scores(&asked, &words, &owners),
+                    Some(ShortVector::of(&asked.whole)),
+                    semantic_index.scale(&asked),
+                )
             }
             PassageIndex::Words(passages) => {
                 let of_passages = passages.scores(&query);
                 let near = normalised(&of_passages);
-                (self.owners.iter().zip(near).map(|(document, near)| words[*document] + near).collect(), None, scale(&of_passages))
+                (
+                    self.owners
+                        .iter()
+                        .zip(near)
+                        .map(|(document, near)| words[*document] + near)
+                        .collect(),
+                    None,
+                    scale(&of_passages),
+                )
             }
         };
-        let team = self.team.as_ref().map_or_else(Vec::new, |team| team.find(&query, embedding.as_ref()));
-        scores.extend(team.iter().map(|found| self.score_of(found, &query, embedding.as_ref(), scale(&of_documents), near)));
+        let team = self
+            .team
+            .as_ref()
+            .map_or_else(Vec::new, |team| team.find(&query, embedding.as_ref()));
+        scores.extend(team.iter().map(|found| {
+            self.score_of(
+                found,
+                &query,
+                embedding.as_ref(),
+                scale(&of_documents),
+                near,
+            )
+        }));
         let mut order = best_first(&scores);
         if let Some(scorer) = &self.scorer {
             self.rerank(scorer.as_ref(), &query, &order, &team, &mut scores)?;
@@ -139,54 +196,108 @@ impl Retriever {
         }
         let mut shown = BTreeMap::new();
         order.retain(|number| {
-            let document =
-                self.owners.get(*number).map_or_else(|| &team[*number - self.chunks.len()].document, |of| &self.documents[*of].id);
+            let document = self.owners.get(*number).map_or_else(
+                || &team[*number - self.chunks.len()].document,
+                |of| &self.documents[*of].id,
+            );
             let count = shown.entry(document).or_insert(0);
             *count += 1;
             *count <= PASSAGES_PER_DOCUMENT_MAX
         });
-        Ok(order.into_iter().take(top_k).map(|number| self.passage(number, &team, scores[number])).collect())
+        Ok(order
+            .into_iter()
+            .take(top_k)
+            .map(|number| self.passage(number, &team, scores[number]))
+            .collect())
     }
 
-    /// Returns the score of a passage of the team, on the scale of the built-in passages, so that both can be ranked together. `of_documents`
-    /// and `near` are the scales of the built-in documents' and passages' scores. The team's passages have no token embeddings, so the
-    /// cosine of the whole passage replaces them.
-    fn score_of(&self, found: &FoundPassage, query: &str, asked: Option<&ShortVector>, of_documents: (f64, f64), near: (f64, f64)) -> f64 {
+    /// Returns the score of a passage of the team, on the scale of the built-in passages, so that
+    /// both can be ranked together. `of_documents` and `near` are the scales of the built-in
+    /// documents' and passages' scores. The team's passages have no token embeddings, so the cosine
+    /// of the whole passage replaces them.
+    fn score_of(
+        &self,
+        found: &FoundPassage,
+        query: &str,
+        asked: Option<&ShortVector>,
+        of_documents: (f64, f64),
+        near: (f64, f64),
+    ) -> f64 {
         let text = found.passage.indexed(&found.title);
         let words = on_scale(self.words.score_of(query, &text), of_documents);
-        match (&self.passage_index, asked.zip(found.passage.embedding.as_ref())) {
-            (PassageIndex::Words(passages), _) => words + on_scale(passages.score_of(query, &text), near),
-            (PassageIndex::Semantic(_), Some((asked, own))) => words + 2.0 * on_scale(own.cosine(asked), near),
+        match (
+            &self.passage_index,
+            asked.zip(found.passage.embedding.as_ref()),
+        ) {
+            (PassageIndex::Words(passages), _) => {
+                words + on_scale(passages.score_of(query, &text), near)
+            }
+            (PassageIndex::Semantic(_), Some((asked, own))) => {
+                words + 2.0 * on_scale(own.cosine(asked), near)
+            }
             (PassageIndex::Semantic(_), None) => words,
         }
     }
 
     /// Adds the pair scorer's normalised scores, which count as much as each of the others.
     /// Passages that it did not read get the lowest of its scores.
-    fn rerank(&self, scorer: &dyn PairScorer, query: &str, order: &[usize], team: &[FoundPassage], scores: &mut [f64]) -> PortResult<()> {
+    fn rerank(
+        &self,
+        scorer: &dyn PairScorer,
+        query: &str,
+        order: &[usize],
+        team: &[FoundPassage],
+        scores: &mut [f64],
+    ) -> PortResult<()> {
         let read = &order[..order.len().min(RERANKED_MAX)];
         let text = |number: &usize| match self.chunks.get(*number) {
             Some(chunk) => chunk.indexed(&self.documents[chunk.document]),
-            None => team[*number - self.chunks.len()].passage.indexed(&team[*number - self.chunks.len()].title),
+            None => team[*number - self.chunks.len()]
+                .passage
+                .indexed(&team[*number - self.chunks.len()].title),
         };
         let texts: Vec<_> = read.iter().map(text).collect();
         let texts: Vec<_> = texts.iter().map(String::as_str).collect();
         let pair_scores = scorer.score(query, &texts)?;
         if pair_scores.len() != read.len() || !pair_scores.iter().all(|score| score.is_finite()) {
-            let why = format!("{} scores for {} passages, or a score that is not finite", pair_scores.len(), read.len());
-            return Err(PortError::Damaged { what: "the scorer's answer".to_owned(), why });
+            let why = format!(
+                "{} scores for {} passages, or a score that is not finite",
+                pair_scores.len(),
+                read.len()
+            );
+            return Err(PortError::Damaged {
+                what: "the scorer's answer".to_owned(),
+                why,
+            });
         }
         let mut reranked = vec![None; scores.len()];
-        read.iter().zip(pair_scores).for_each(|(number, score)| reranked[*number] = Some(f64::from(score)));
-        scores.iter_mut().zip(normalised_some(&reranked)).for_each(|(score, bonus)| *score += bonus);
+        read.iter()
+            .zip(pair_scores)
+            .for_each(|(number, score)| reranked[*number] = Some(f64::from(score)));
+        scores
+            .iter_mut()
+            .zip(normalised_some(&reranked))
+            .for_each(|(score, bonus)| *score += bonus);
         Ok(())
     }
 
     fn passage(&self, number: usize, team: &[FoundPassage], score: f64) -> Passage {
         let Some(chunk) = self.chunks.get(number) else {
-            let FoundPassage { document, title, passage } = team[number - self.chunks.len()].clone();
+            let FoundPassage {
+                document,
+                title,
+                passage,
+            } = team[number - self.chunks.len()].clone();
             let (cause, remedies) = (passage.cause, passage.remedies);
-            return Passage { document, title, heading: passage.heading, text: passage.text, score, cause, remedies };
+            return Passage {
+                document,
+                title,
+                heading: passage.heading,
+                text: passage.text,
+                score,
+                cause,
+                remedies,
+            };
         };
         let document = &self.documents[chunk.document];
         Passage {
@@ -219,11 +330,18 @@ pub(crate) fn normalised(scores: &[f64]) -> Vec<f64> {
 pub(crate) fn scale(scores: &[f64]) -> (f64, f64) {
     let n = scores.len().max(1) as f64;
     let mean = scores.iter().sum::<f64>() / n;
-    (mean, (scores.iter().map(|s| (s - mean).powi(2)).sum::<f64>() / n).sqrt())
+    (
+        mean,
+        (scores.iter().map(|s| (s - mean).powi(2)).sum::<f64>() / n).sqrt(),
+    )
 }
 
 fn on_scale(score: f64, (mean, deviation): (f64, f64)) -> f64 {
-    if deviation > 1e-9 { (score - mean) / deviation } else { 0.0 }
+    if deviation > 1e-9 {
+        (score - mean) / deviation
+    } else {
+        0.0
+    }
 }
 
 #[cfg(test)]
@@ -242,26 +360,61 @@ mod tests {
     impl PairScorer for Scripted {
         fn score(&self, _: &str, passages: &[&str]) -> PortResult<Vec<f32>> {
             self.asked.lock().unwrap().push(passages.len());
-            Ok(passages.iter().map(|text| if self.nan { f32::NAN } else { text.matches(self.word).count() as f32 }).collect())
+            Ok(passages
+                .iter()
+                .map(|text| {
+                    if self.nan {
+                        f32::NAN
+                    } else {
+                        text.matches(self.word).count() as f32
+                    }
+                })
+                .collect())
         }
     }
 
     fn reranked(scorer: &Arc<Scripted>) -> Retriever {
-        Retriever::new(shipped(), None).unwrap().reranked_by(scorer.clone())
+        Retriever::new(shipped(), None)
+            .unwrap()
+            .reranked_by(scorer.clone())
     }
 
     #[test]
     fn reranker_promotes_preferred_passages() {
         let query = "memory limit of a container exceeded";
-        let plain = Retriever::new(shipped(), None).unwrap().search(query, 5).unwrap();
+        let plain = Retriever::new(shipped(), None)
+            .unwrap()
+            .search(query, 5)
+            .unwrap();
         // Take a passage from another document and a word in it that the best
         // passage does not contain.
-        let other = plain.iter().find(|passage| passage.document != plain[0].document).unwrap();
-        let word = other.text.split_whitespace().filter(|word| word.len() > 4).find(|word| !plain[0].text.contains(word)).unwrap();
-        let scorer = Arc::new(Scripted { word: word.to_owned().leak(), nan: false, asked: Mutex::default() });
+        let other = plain
+            .iter()
+            .find(|passage| passage.document != plain[0].document)
+            .unwrap();
+        let word = other
+            .text
+            .split_whitespace()
+            .filter(|word| word.len() > 4)
+            .find(|word| !plain[0].text.contains(word))
+            .unwrap();
+        let scorer = Arc::new(Scripted {
+            word: word.to_owned().leak(),
+            nan: false,
+            asked: Mutex::default(),
+        });
         let moved = reranked(&scorer).search(query, 5).unwrap();
-        let place = |found: &[Passage]| found.iter().position(|p| p.document == other.document && p.text == other.text);
-        assert!(place(&moved) < place(&plain), "{word}: from {:?} to {:?}", place(&plain), place(&moved));
+        let place = |found: &[Passage]| {
+            found
+                .iter()
+                .position(|p| p.document == other.document && p.text == other.text)
+        };
+        assert!(
+            place(&moved) < place(&plain),
+            "{word}: from {:?} to {:?}",
+            place(&plain),
+            place(&moved)
+        );
         assert!(moved.windows(2).all(|pair| pair[0].score >= pair[1].score));
         assert_eq!(*scorer.asked.lock().unwrap(), [RERANKED_MAX]);
     }
@@ -269,9 +422,21 @@ mod tests {
     #[test]
     fn equal_scores_keep_order_and_nan_is_rejected() {
         let query = "disk is almost full";
-        let plain = Retriever::new(shipped(), None).unwrap().search(query, 8).unwrap();
-        let scorer = |nan| Arc::new(Scripted { word: "\u{1}", nan, asked: Mutex::default() });
+        let plain = Retriever::new(shipped(), None)
+            .unwrap()
+            .search(query, 8)
+            .unwrap();
+        let scorer = |nan| {
+            Arc::new(Scripted {
+                word: "\u{1}",
+                nan,
+                asked: Mutex::default(),
+            })
+        };
         assert_eq!(reranked(&scorer(false)).search(query, 8).unwrap(), plain);
-        assert!(matches!(reranked(&scorer(true)).search(query, 8), Err(PortError::Damaged { .. })));
+        assert!(matches!(
+            reranked(&scorer(true)).search(query, 8),
+            Err(PortError::Damaged { .. })
+        ));
     }
 }

@@ -12,34 +12,41 @@ use picket_core::severity::has_impact;
 
 /// Errors and latency below this share of the last minute's peak count as receding.
 const RECEDED: f64 = 0.65;
-/// The same for the errors of a service that reports every `RARE_MS` or less often. They are compared over at least three minutes, so they
-/// vary less by chance.
+/// The same for the errors of a service that reports every `RARE_MS` or less often. They are
+/// compared over at least three minutes, so they vary less by chance.
 const RECEDED_RARE: f64 = 0.75;
 const RARE_MS: i64 = 10_000;
 /// Load below this share of the last minute's peak counts as falling.
 const LOAD_FALLING_SHARE: f64 = 0.9;
 /// Time after a rollout in which a crash loop may still end by itself.
 const CRASH_GRACE_MS: i64 = 30_000;
-/// A rollout older than this, or than this many reports, gets no more time, even if its problems recede. Caches may take ten minutes to fill,
-/// and the incident ends only some reports after the last harm.
+/// A rollout older than this, or than this many reports, gets no more time, even if its problems
+/// recede. Caches may take ten minutes to fill, and the incident ends only some reports after the
+/// last harm.
 const RECEDES_MAX_MS: i64 = 90_000;
 /// The same for a service that reports every `RARE_MS` or less often.
 const RECEDES_MAX_RARE_MS: i64 = 1_000_000;
 const RECEDES_REPORTS: i64 = 20;
 /// Without harm in this many reports, an incident has ended.
 const ENDED_REPORTS: i64 = 2;
-/// A rollout is not blamed before this many reports. The last two are compared with earlier ones, and the first of these still describe old
-/// pods too.
+/// A rollout is not blamed before this many reports. The last two are compared with earlier ones,
+/// and the first of these still describe old pods too.
 const GRACE_REPORTS: i64 = 7;
-/// Nor is it blamed before this time if the service reports every `RARE_MS` or less often. Slowly filling caches show no trend earlier.
+/// Nor is it blamed before this time if the service reports every `RARE_MS` or less often. Slowly
+/// filling caches show no trend earlier.
 const GRACE_RARE_MS: i64 = 180_000;
 /// Load below this multiple of the usual load no longer counts as a surge.
 const SURGE_RATIO_MIN: f64 = 1.2;
 
-/// Returns why the incident is expected to resolve by itself, or `None` if it is not. `leading` is the
-/// best candidate if its confidence is high enough.
+/// Returns why the incident is expected to resolve by itself, or `None` if it is not. `leading` is
+/// the best candidate if its confidence is high enough.
 #[must_use]
-pub fn self_healing_reason(incident: &Incident, context: &DiagnosisContext, leading: Option<Cause>, settings: &Settings) -> Option<String> {
+pub fn self_healing_reason(
+    incident: &Incident,
+    context: &DiagnosisContext,
+    leading: Option<Cause>,
+    settings: &Settings,
+) -> Option<String> {
     if leading.is_some_and(|cause| crate::weights::profile(cause).standalone) {
         return None;
     }
@@ -49,62 +56,125 @@ pub fn self_healing_reason(incident: &Incident, context: &DiagnosisContext, lead
         .or_else(|| receding(incident, context, leading))
 }
 
-/// Checks whether no harm was seen recently. Container kills and crash loops are excluded, because it is always quiet between two of these
-/// events. Alerts are excluded, because they are sent once. A service that has not reported since the last harm may be down, so its silence
-/// does not count as recovery.
+/// Checks whether no harm was seen recently. Container kills and crash loops are excluded, because
+/// it is always quiet between two of these events. Alerts are excluded, because they are sent once.
+/// A service that has not reported since the last harm may be down, so its silence does not count
+/// as recovery.
 fn ended(incident: &Incident, context: &DiagnosisContext, settings: &Settings) -> Option<String> {
-    let lasting = |s: Symptom| is_standalone(s) || matches!(s, Symptom::OomKilled | Symptom::CrashLoop | Symptom::Restarts);
-    if incident.anomalies.iter().any(|a| lasting(a.symptom) || a.alert_level().is_some()) {
+    let lasting = |s: Symptom| {
+        is_standalone(s)
+            || matches!(
+                s,
+                Symptom::OomKilled | Symptom::CrashLoop | Symptom::Restarts
+            )
+    };
+    if incident
+        .anomalies
+        .iter()
+        .any(|a| lasting(a.symptom) || a.alert_level().is_some())
+    {
         return None;
     }
-    let hurts = incident.anomalies.iter().filter(|a| has_impact(a.symptom)).max_by_key(|a| a.last_seen);
+    let hurts = incident
+        .anomalies
+        .iter()
+        .filter(|a| has_impact(a.symptom))
+        .max_by_key(|a| a.last_seen);
     let newest = hurts.or_else(|| incident.anomalies.iter().max_by_key(|a| a.last_seen))?;
-    let reported = context.readings.get(&newest.service).and_then(|readings| readings.requests_reported);
+    let reported = context
+        .readings
+        .get(&newest.service)
+        .and_then(|readings| readings.requests_reported);
     let has_reported = reported.is_none_or(|(at, _)| at > newest.last_seen);
     let quiet_ms = context.now.since_ms(newest.last_seen);
-    (has_reported && quiet_ms > window_ms(settings.fading_ms, ENDED_REPORTS, &newest.service, context))
-        .then(|| format!("nothing has deviated for {} s", quiet_ms / 1000))
+    (has_reported
+        && quiet_ms > window_ms(settings.fading_ms, ENDED_REPORTS, &newest.service, context))
+    .then(|| format!("nothing has deviated for {} s", quiet_ms / 1000))
 }
 
 /// Checks whether the load is higher but does no harm, or is already falling.
-fn transient_load(incident: &Incident, context: &DiagnosisContext, leading: Option<Cause>) -> Option<String> {
+fn transient_load(
+    incident: &Incident,
+    context: &DiagnosisContext,
+    leading: Option<Cause>,
+) -> Option<String> {
     if !matches!(leading, None | Some(Cause::LoadSurge)) {
         return None;
     }
-    let Some(loaded) = incident.anomalies.iter().find(|a| a.symptom == Symptom::TrafficHigh) else {
+    let Some(loaded) = incident
+        .anomalies
+        .iter()
+        .find(|a| a.symptom == Symptom::TrafficHigh)
+    else {
         // The readings already show more load, but the detector needs a few more windows.
         return leading.map(|_| "the load has only just risen and may fall again".to_owned());
     };
     let name = &loaded.service.name;
     if !incident.anomalies.iter().any(|a| has_impact(a.symptom)) {
-        return Some(format!("{name} gets more requests than usual but serves them normally"));
+        return Some(format!(
+            "{name} gets more requests than usual but serves them normally"
+        ));
     }
     let readings = context.readings.get(&loaded.service)?;
-    let ratio = readings.request_rate? / readings.request_rate_usual.filter(|usual| *usual > 0.0)?;
+    let ratio =
+        readings.request_rate? / readings.request_rate_usual.filter(|usual| *usual > 0.0)?;
     if ratio < SURGE_RATIO_MIN {
-        return Some(format!("the load on {name} is back to {ratio:.1} times the usual"));
+        return Some(format!(
+            "the load on {name} is back to {ratio:.1} times the usual"
+        ));
     }
-    if let Some(of_peak) = readings.receding.request_rate.filter(|share| *share < LOAD_FALLING_SHARE) {
-        return Some(format!("the load on {name} is falling: it is at {:.0} % of its recent peak", of_peak * 100.0));
+    if let Some(of_peak) = readings
+        .receding
+        .request_rate
+        .filter(|share| *share < LOAD_FALLING_SHARE)
+    {
+        return Some(format!(
+            "the load on {name} is falling: it is at {:.0} % of its recent peak",
+            of_peak * 100.0
+        ));
     }
     let since_ms = context.now.since_ms(loaded.onset);
-    (leading.is_some() && since_ms < window_ms(SUSTAINED_MS, SUSTAINED_REPORTS, &loaded.service, context))
-        .then(|| format!("the load on {name} has been high for only {} s and may fall again", since_ms / 1000))
+    (leading.is_some()
+        && since_ms < window_ms(SUSTAINED_MS, SUSTAINED_REPORTS, &loaded.service, context))
+    .then(|| {
+        format!(
+            "the load on {name} has been high for only {} s and may fall again",
+            since_ms / 1000
+        )
+    })
 }
 
 /// Checks whether a rollout is so recent that unavailable pods and a few errors are normal.
-fn settling(incident: &Incident, context: &DiagnosisContext, leading: Option<Cause>, settings: &Settings) -> Option<String> {
-    if !matches!(leading, None | Some(Cause::BadDeployment | Cause::CrashLoop)) {
+fn settling(
+    incident: &Incident,
+    context: &DiagnosisContext,
+    leading: Option<Cause>,
+    settings: &Settings,
+) -> Option<String> {
+    if !matches!(
+        leading,
+        None | Some(Cause::BadDeployment | Cause::CrashLoop)
+    ) {
         return None;
     }
     incident.services.iter().find_map(|service| {
         let reported_ms = |least_ms, reports| window_ms(least_ms, reports, service, context);
-        let least_ms =
-            if reports_rarely(service, context) { settings.rollout_grace_ms.max(GRACE_RARE_MS) } else { settings.rollout_grace_ms };
+        let least_ms = if reports_rarely(service, context) {
+            settings.rollout_grace_ms.max(GRACE_RARE_MS)
+        } else {
+            settings.rollout_grace_ms
+        };
         let longest_ms = reported_ms(settings.rollout_settles_ms.max(least_ms), GRACE_REPORTS);
-        let change = change_before(service, ChangeKind::Deployment, context.now, longest_ms, context)?;
+        let change = change_before(
+            service,
+            ChangeKind::Deployment,
+            context.now,
+            longest_ms,
+            context,
+        )?;
         let symptoms = incident.symptoms_of(service);
-        let moving = symptoms.contains(&Symptom::ReplicasUnavailable) && !symptoms.contains(&Symptom::CrashLoop);
+        let moving = symptoms.contains(&Symptom::ReplicasUnavailable)
+            && !symptoms.contains(&Symptom::CrashLoop);
         let age_ms = context.now.since_ms(change.at);
         let grace_ms = match (moving, symptoms.contains(&Symptom::CrashLoop)) {
             (true, _) => reported_ms(settings.rollout_settles_ms, 1),
@@ -112,41 +182,90 @@ fn settling(incident: &Incident, context: &DiagnosisContext, leading: Option<Cau
             (false, true) => settings.rollout_grace_ms.min(CRASH_GRACE_MS),
             (false, false) => reported_ms(least_ms, GRACE_REPORTS),
         };
-        (age_ms < grace_ms).then(|| format!("the rollout of {} is {} s old and may settle by itself", service.name, age_ms.max(0) / 1000))
+        (age_ms < grace_ms).then(|| {
+            format!(
+                "the rollout of {} is {} s old and may settle by itself",
+                service.name,
+                age_ms.max(0) / 1000
+            )
+        })
     })
 }
 
 /// Checks whether the problems after a recent rollout are receding, because caches
 /// fill and pods become ready.
-fn receding(incident: &Incident, context: &DiagnosisContext, leading: Option<Cause>) -> Option<String> {
+fn receding(
+    incident: &Incident,
+    context: &DiagnosisContext,
+    leading: Option<Cause>,
+) -> Option<String> {
     if !matches!(leading, None | Some(Cause::BadDeployment)) {
         return None;
     }
     incident.services.iter().find_map(|service| {
-        let least_ms = if reports_rarely(service, context) { RECEDES_MAX_RARE_MS } else { RECEDES_MAX_MS };
+        let least_ms = if reports_rarely(service, context) {
+            RECEDES_MAX_RARE_MS
+        } else {
+            RECEDES_MAX_MS
+        };
         let within_ms = window_ms(least_ms, RECEDES_REPORTS, service, context);
-        change_before(service, ChangeKind::Deployment, context.now, within_ms, context)?;
+        change_before(
+            service,
+            ChangeKind::Deployment,
+            context.now,
+            within_ms,
+            context,
+        )?;
         let shares = harm_left(service, own_harm(service, incident), context);
-        let recedes = shares.iter().all(|(share, receded)| share.is_some_and(|share| share < *receded));
-        let worst = shares.into_iter().filter_map(|(share, _)| share).reduce(f64::max).filter(|_| recedes)?;
-        Some(format!("{} is recovering from its rollout: the impact is at {:.0} % of its peak", service.name, worst * 100.0))
+        let recedes = shares
+            .iter()
+            .all(|(share, receded)| share.is_some_and(|share| share < *receded));
+        let worst = shares
+            .into_iter()
+            .filter_map(|(share, _)| share)
+            .reduce(f64::max)
+            .filter(|_| recedes)?;
+        Some(format!(
+            "{} is recovering from its rollout: the impact is at {:.0} % of its peak",
+            service.name,
+            worst * 100.0
+        ))
     })
 }
 
-/// Returns why an operator must decide about a rollback: no reading shows that the impact persists, and at least one reading is missing. Returns `None` if Picket may decide, and for other causes.
-pub(crate) fn manual_rollback_reason(cause: Cause, service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> Option<String> {
+/// Returns why an operator must decide about a rollback: no reading shows that the impact persists,
+/// and at least one reading is missing. Returns `None` if Picket may decide, and for other causes.
+pub(crate) fn manual_rollback_reason(
+    cause: Cause,
+    service: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> Option<String> {
     if cause != Cause::BadDeployment {
         return None;
     }
-    let complaint = |symptom| incident.anomalies.iter().any(|a| a.peer.as_ref() == Some(service) && a.symptom == symptom);
+    let complaint = |symptom| {
+        incident
+            .anomalies
+            .iter()
+            .any(|a| a.peer.as_ref() == Some(service) && a.symptom == symptom)
+    };
     let harm = match own_harm(service, incident) {
-        (false, false) => (complaint(Symptom::DependencyErrorsHigh), complaint(Symptom::DependencyLatencyHigh)),
+        (false, false) => (
+            complaint(Symptom::DependencyErrorsHigh),
+            complaint(Symptom::DependencyLatencyHigh),
+        ),
         own => own,
     };
     let shares = harm_left(service, harm, context);
-    let lasts = shares.iter().any(|(share, receded)| share.is_some_and(|share| share >= *receded));
+    let lasts = shares
+        .iter()
+        .any(|(share, receded)| share.is_some_and(|share| share >= *receded));
     let is_missing = shares.iter().any(|(share, _)| share.is_none());
-    (is_missing && !lasts).then(|| "no metric shows whether it is recovering, and an operator should decide about a rollback".to_owned())
+    (is_missing && !lasts).then(|| {
+        "no metric shows whether it is recovering, and an operator should decide about a rollback"
+            .to_owned()
+    })
 }
 
 fn reports_rarely(service: &ServiceId, context: &DiagnosisContext) -> bool {
@@ -156,13 +275,32 @@ fn reports_rarely(service: &ServiceId, context: &DiagnosisContext) -> bool {
 /// Returns whether the service fails requests, and whether it is slow.
 fn own_harm(service: &ServiceId, incident: &Incident) -> (bool, bool) {
     let shown = incident.symptoms_of(service);
-    (shown.contains(&Symptom::ErrorRateHigh), shown.contains(&Symptom::LatencyHigh))
+    (
+        shown.contains(&Symptom::ErrorRateHigh),
+        shown.contains(&Symptom::LatencyHigh),
+    )
 }
 
-/// Returns two values for each kind of impact: its level relative to its peak, if reported, and the threshold below which it counts as receding.
-fn harm_left(service: &ServiceId, (fails, is_slow): (bool, bool), context: &DiagnosisContext) -> Vec<(Option<f64>, f64)> {
+/// Returns two values for each kind of impact: its level relative to its peak, if reported, and the
+/// threshold below which it counts as receding.
+fn harm_left(
+    service: &ServiceId,
+    (fails, is_slow): (bool, bool),
+    context: &DiagnosisContext,
+) -> Vec<(Option<f64>, f64)> {
     let readings = context.readings.get(service);
-    let errors = (readings.and_then(|r| r.receding.errors), if reports_rarely(service, context) { RECEDED_RARE } else { RECEDED });
+    let errors = (
+        readings.and_then(|r| r.receding.errors),
+        if reports_rarely(service, context) {
+            RECEDED_RARE
+        } else {
+            RECEDED
+        },
+    );
     let latency = (readings.and_then(|r| r.receding.latency), RECEDED);
-    fails.then_some(errors).into_iter().chain(is_slow.then_some(latency)).collect()
+    fails
+        .then_some(errors)
+        .into_iter()
+        .chain(is_slow.then_some(latency))
+        .collect()
 }

@@ -34,22 +34,40 @@ impl SemanticIndex {
     pub fn new(embedder: Arc<dyn Embedder>, texts: &[String]) -> PortResult<Self> {
         let embeddings = embedder.embed_tokens(texts)?;
         let dimension = embedder.dimension();
-        let fits = embeddings.iter().all(|e| e.whole.len() == dimension && e.tokens.dimension() == dimension);
+        let fits = embeddings
+            .iter()
+            .all(|e| e.whole.len() == dimension && e.tokens.dimension() == dimension);
         if embeddings.len() != texts.len() || !fits {
-            return Err(damaged("expected one vector of the stated dimension per text"));
+            return Err(damaged(
+                "expected one vector of the stated dimension per text",
+            ));
         }
         let (vectors, tokens) = embeddings.into_iter().map(|e| (e.whole, e.tokens)).unzip();
-        Ok(Self { embedder, vectors, late: LateInteraction::new(tokens) })
+        Ok(Self {
+            embedder,
+            vectors,
+            late: LateInteraction::new(tokens),
+        })
     }
 
     /// Embeds a query.
     pub fn embed_query(&self, query: &str) -> PortResult<Embedding> {
         let mut embedded = self.embedder.embed_tokens(&[query.to_owned()])?;
-        if embedded.is_empty() { Err(damaged("no vector for the query")) } else { Ok(embedded.swap_remove(0)) }
+        if embedded.is_empty() {
+            Err(damaged("no vector for the query"))
+        } else {
+            Ok(embedded.swap_remove(0))
+        }
     }
 
     fn cosines(&self, embedded: &Embedding) -> Vec<f64> {
-        let cosine = |vector: &Vec<f32>| vector.iter().zip(&embedded.whole).map(|(a, b)| f64::from(a * b)).sum();
+        let cosine = |vector: &Vec<f32>| {
+            vector
+                .iter()
+                .zip(&embedded.whole)
+                .map(|(a, b)| f64::from(a * b))
+                .sum()
+        };
         self.vectors.iter().map(cosine).collect()
     }
 
@@ -63,8 +81,15 @@ impl SemanticIndex {
     /// mean of the passage's cosine and token score.
     pub fn scores(&self, embedded: &Embedding, words: &[f64], owners: &Owners<'_>) -> Vec<f64> {
         let cosines = normalised(&self.cosines(embedded));
-        let first: Vec<f64> = owners.of.iter().zip(&cosines).map(|(document, near)| words[*document] + near).collect();
-        let Some(embedded) = self.late.prepare_query(&embedded.tokens) else { return first };
+        let first: Vec<f64> = owners
+            .of
+            .iter()
+            .zip(&cosines)
+            .map(|(document, near)| words[*document] + near)
+            .collect();
+        let Some(embedded) = self.late.prepare_query(&embedded.tokens) else {
+            return first;
+        };
 
         let mut of_passages = vec![None; cosines.len()];
         let mut of_documents = vec![None; owners.documents];
@@ -74,33 +99,47 @@ impl SemanticIndex {
                 let nearest = self.late.nearest(&embedded, *passage);
                 of_passages[*passage] = Some(embedded.score(&nearest));
                 of_document.resize(nearest.len(), f32::NEG_INFINITY);
-                of_document.iter_mut().zip(nearest).for_each(|(best, near)| *best = best.max(near));
+                of_document
+                    .iter_mut()
+                    .zip(nearest)
+                    .for_each(|(best, near)| *best = best.max(near));
             }
             if let Some(passage) = passages.first() {
                 of_documents[owners.of[*passage]] = Some(embedded.score(&of_document));
             }
         }
-        let (of_passages, of_documents) = (normalised_some(&of_passages), normalised_some(&of_documents));
+        let (of_passages, of_documents) = (
+            normalised_some(&of_passages),
+            normalised_some(&of_documents),
+        );
         let score = |(passage, document): (usize, &usize)| {
-            words[*document] + of_documents[*document] + f64::midpoint(cosines[passage], of_passages[passage])
+            words[*document]
+                + of_documents[*document]
+                + f64::midpoint(cosines[passage], of_passages[passage])
         };
         owners.of.iter().enumerate().map(score).collect()
     }
 }
 
 fn damaged(why: &str) -> PortError {
-    PortError::Damaged { what: "embeddings".to_owned(), why: why.to_owned() }
+    PortError::Damaged {
+        what: "embeddings".to_owned(),
+        why: why.to_owned(),
+    }
 }
 
 /// Returns the documents with the best passages, and the best passages of each.
 fn candidates(scores: &[f64], owners: &Owners<'_>) -> Vec<Vec<usize>> {
     let mut order: Vec<_> = (0..scores.len()).collect();
     order.sort_by(|a, b| scores[*b].total_cmp(&scores[*a]).then(a.cmp(b)));
-    let (mut found, mut place_of): (Vec<Vec<usize>>, Vec<Option<usize>>) = (Vec::new(), vec![None; owners.documents]);
+    let (mut found, mut place_of): (Vec<Vec<usize>>, Vec<Option<usize>>) =
+        (Vec::new(), vec![None; owners.documents]);
     for passage in order {
         let place = &mut place_of[owners.of[passage]];
         match *place {
-            Some(place) if found[place].len() < PASSAGES_PER_CANDIDATE_MAX => found[place].push(passage),
+            Some(place) if found[place].len() < PASSAGES_PER_CANDIDATE_MAX => {
+                found[place].push(passage)
+            }
             None if found.len() < CANDIDATES_MAX => {
                 *place = Some(found.len());
                 found.push(vec![passage]);
@@ -116,7 +155,10 @@ pub(crate) fn normalised_some(scores: &[Option<f64>]) -> Vec<f64> {
     let measured: Vec<f64> = scores.iter().copied().flatten().collect();
     let mut normal = normalised(&measured).into_iter();
     let farthest = normal.clone().fold(0.0, f64::min);
-    scores.iter().map(|score| score.and_then(|_| normal.next()).unwrap_or(farthest)).collect()
+    scores
+        .iter()
+        .map(|score| score.and_then(|_| normal.next()).unwrap_or(farthest))
+        .collect()
 }
 
 #[cfg(test)]
@@ -126,7 +168,10 @@ mod tests {
     #[test]
     fn candidates_are_the_best_documents_with_their_best_passages() {
         let of: Vec<usize> = (0..40).flat_map(|document| [document; 10]).collect();
-        let owners = Owners { of: &of, documents: 40 };
+        let owners = Owners {
+            of: &of,
+            documents: 40,
+        };
         // Later passages have higher scores.
         let scores: Vec<f64> = (0..400).map(f64::from).collect();
         let found = candidates(&scores, &owners);

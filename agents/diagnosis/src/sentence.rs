@@ -23,29 +23,50 @@ pub fn found(
     let reasons: Vec<_> = chosen
         .evidence
         .iter()
-        .filter(|e| e.weight > 0.0 && matches!(e.source, EvidenceSource::Anomaly | EvidenceSource::Change | EvidenceSource::Facts))
+        .filter(|e| {
+            e.weight > 0.0
+                && matches!(
+                    e.source,
+                    EvidenceSource::Anomaly | EvidenceSource::Change | EvidenceSource::Facts
+                )
+        })
         .take(1)
         .map(|e| plain(&e.text, &chosen.service.name))
         .collect();
     let outcome = match action {
         Some(action) if takes_all => {
-            format!("I propose to {}, which takes all its pods at once: its update strategy says so", action.sentence())
+            format!(
+                "I propose to {}, which takes all its pods at once: its update strategy says so",
+                action.sentence()
+            )
         }
         Some(action) => format!("I propose to {}", action.sentence()),
         None if protected => "picket may not touch it, so I leave it to its owners".to_owned(),
-        None if why_not.is_some() => format!("{}, so I change nothing", why_not.unwrap_or_default()),
-        None if chosen.cause.remedies().is_empty() => format!("the problem must be fixed in {}, so I change nothing", chosen.service.name),
-        None => "the readings needed to compute a remedy are missing, so I change nothing".to_owned(),
+        None if why_not.is_some() => {
+            format!("{}, so I change nothing", why_not.unwrap_or_default())
+        }
+        None if chosen.cause.remedies().is_empty() => format!(
+            "the problem must be fixed in {}, so I change nothing",
+            chosen.service.name
+        ),
+        None => {
+            "the readings needed to compute a remedy are missing, so I change nothing".to_owned()
+        }
     };
     let (subject, harm) = harm(incident, &chosen.service);
     let reasons = reasons.join("; ");
-    format!("{subject} {harm} because {} ({reasons}); {outcome}.", because(chosen.cause, &chosen.service))
+    format!(
+        "{subject} {harm} because {} ({reasons}); {outcome}.",
+        because(chosen.cause, &chosen.service)
+    )
 }
 
 /// Removes the service's name and the figures from a piece of evidence: the sentence already has
 /// the name, and the evidence lists the figures.
 fn plain(evidence: &str, service: &str) -> String {
-    let text = evidence.strip_prefix(&format!("{service}: ")).unwrap_or(evidence);
+    let text = evidence
+        .strip_prefix(&format!("{service}: "))
+        .unwrap_or(evidence);
     text.split(" (").next().unwrap_or(text).to_owned()
 }
 
@@ -53,11 +74,20 @@ fn plain(evidence: &str, service: &str) -> String {
 #[must_use]
 pub fn abstained(incident: &Incident, why: &Abstention, best: Option<&ScoredCause>) -> String {
     if let Abstention::TooEarly { why } = why {
-        return format!("{} has had no requests so far: {why}.", incident.service.name);
+        return format!(
+            "{} has had no requests so far: {why}.",
+            incident.service.name
+        );
     }
     let (subject, harm) = harm(incident, &incident.service);
-    let best =
-        best.map(|b| format!("{} on {} is the best candidate at {:.0} %", cause_words(b.cause), b.service.name, b.probability * 100.0));
+    let best = best.map(|b| {
+        format!(
+            "{} on {} is the best candidate at {:.0} %",
+            cause_words(b.cause),
+            b.service.name,
+            b.probability * 100.0
+        )
+    });
     let reason = match why {
         Abstention::UnknownCause => {
             format!(
@@ -66,10 +96,19 @@ pub fn abstained(incident: &Incident, why: &Abstention, best: Option<&ScoredCaus
             )
         }
         Abstention::LowConfidence { percent } => {
-            format!("{} and {percent} % is not sure enough", best.unwrap_or_else(|| "no cause stands out".to_owned()))
+            format!(
+                "{} and {percent} % is not sure enough",
+                best.unwrap_or_else(|| "no cause stands out".to_owned())
+            )
         }
-        Abstention::Ambiguous { between: [a, b] } if a == b => format!("{} could lie in more than one service", cause_words(*a)),
-        Abstention::Ambiguous { between: [a, b] } => format!("{} and {} explain it about as well", cause_words(*a), cause_words(*b)),
+        Abstention::Ambiguous { between: [a, b] } if a == b => {
+            format!("{} could lie in more than one service", cause_words(*a))
+        }
+        Abstention::Ambiguous { between: [a, b] } => format!(
+            "{} and {} explain it about as well",
+            cause_words(*a),
+            cause_words(*b)
+        ),
         Abstention::Contradicted { why } => format!("the best explanation is contradicted: {why}"),
         Abstention::SelfHealing { why } => format!("it may resolve by itself: {why}"),
         Abstention::Stale => "the evidence is too old to act on".to_owned(),
@@ -80,8 +119,9 @@ pub fn abstained(incident: &Incident, why: &Abstention, best: Option<&ScoredCaus
     format!("{subject} {harm}; I change nothing, because {reason}.")
 }
 
-/// Returns the name of the harmed service and a description of the harm. If `service` shows no symptoms itself, the first service of the
-/// incident that does is used, such as a caller that complains about it.
+/// Returns the name of the harmed service and a description of the harm. If `service` shows no
+/// symptoms itself, the first service of the incident that does is used, such as a caller that
+/// complains about it.
 fn harm(incident: &Incident, service: &ServiceId) -> (String, String) {
     let (service, symptoms) = [service, &incident.service]
         .into_iter()
@@ -93,7 +133,9 @@ fn harm(incident: &Incident, service: &ServiceId) -> (String, String) {
     let harm = match () {
         () if has(Symptom::OomKilled) => "was killed for memory",
         () if has(Symptom::CrashLoop) => "does not start",
-        () if has(Symptom::LatencyHigh) && has(Symptom::ErrorRateHigh) => "slowed and fails requests",
+        () if has(Symptom::LatencyHigh) && has(Symptom::ErrorRateHigh) => {
+            "slowed and fails requests"
+        }
         () if has(Symptom::LatencyHigh) => "slowed",
         () if has(Symptom::ErrorRateHigh) => "fails requests",
         () if has(Symptom::FailedScheduling) => "finds no node for its pods",
@@ -104,14 +146,25 @@ fn harm(incident: &Incident, service: &ServiceId) -> (String, String) {
         () if has(Symptom::NodeUnavailable) => "is not ready",
         () if has(Symptom::AlertsSilent) => "no longer shows that alerts arrive",
         () if has(Symptom::AlertFiring) => {
-            let alert = incident.anomalies.iter().find(|a| &a.service == service && a.symptom == Symptom::AlertFiring);
-            let alert = alert.and_then(|a| a.object.as_deref()).unwrap_or("without a name");
+            let alert = incident
+                .anomalies
+                .iter()
+                .find(|a| &a.service == service && a.symptom == Symptom::AlertFiring);
+            let alert = alert
+                .and_then(|a| a.object.as_deref())
+                .unwrap_or("without a name");
             return (service.name.clone(), format!("has a firing alert, {alert}"));
         }
         () if has(Symptom::OverRequested) => "wastes resources",
         () if has(Symptom::Idle) => "costs money unused",
         () => {
-            return (service.name.clone(), symptoms.first().map_or_else(|| "deviates".to_owned(), |s| format!("deviates ({})", words(*s))));
+            return (
+                service.name.clone(),
+                symptoms.first().map_or_else(
+                    || "deviates".to_owned(),
+                    |s| format!("deviates ({})", words(*s)),
+                ),
+            );
         }
     };
     (service.name.clone(), harm.to_owned())
@@ -131,7 +184,9 @@ fn because(cause: Cause, service: &ServiceId) -> String {
         Cause::SlowDependency => format!("{name}, which it depends on, is slow"),
         Cause::OverRequested => format!("{name} requests far more than it uses"),
         Cause::IdleService => format!("nobody calls {name}"),
-        Cause::ScaledToZero => format!("{name} was scaled to zero while nobody called it, and is called again"),
+        Cause::ScaledToZero => {
+            format!("{name} was scaled to zero while nobody called it, and is called again")
+        }
         Cause::SuspiciousWorkload => format!("a workload of {name} does what an intruder would"),
     }
 }

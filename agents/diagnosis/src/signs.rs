@@ -1,4 +1,5 @@
-//! Signs: yes-or-no questions about a service in an incident. Each answer has a sentence and a source.
+//! Signs: yes-or-no questions about a service in an incident. Each answer has a sentence and a
+//! source.
 
 use crate::intervals::{container_window_ms, window_ms};
 pub use crate::reach::{callees_of, callers_of};
@@ -11,7 +12,8 @@ use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
-// Most of these times are minimums: for a service that reports rarely, they are extended to one or more of its reporting intervals.
+// Most of these times are minimums: for a service that reports rarely, they are extended to one or
+// more of its reporting intervals.
 
 /// Timestamps of symptoms may be this much earlier than that of the change that caused them.
 const CHANGE_SLACK_MS: i64 = 20_000;
@@ -62,7 +64,8 @@ pub enum Sign {
     CallersSlow,
     /// It has no metrics of its own requests.
     Unmeasured,
-    /// Its requests wait for a connection. Without pool metrics, only unusually low CPU usage shows this.
+    /// Its requests wait for a connection. Without pool metrics, only unusually low CPU usage shows
+    /// this.
     RequestsWait,
     /// Only pods on one node have exhausted their connection pools.
     OneNodeOnly,
@@ -151,8 +154,8 @@ pub const fn is_standalone(symptom: Symptom) -> bool {
     )
 }
 
-/// Returns the newest change of this kind on a service within `least_ms` before `first`, or within three of its reporting intervals if
-/// these are longer.
+/// Returns the newest change of this kind on a service within `least_ms` before `first`, or within
+/// three of its reporting intervals if these are longer.
 #[must_use]
 pub fn change_before<'a>(
     service: &ServiceId,
@@ -161,7 +164,8 @@ pub fn change_before<'a>(
     least_ms: i64,
     context: &'a DiagnosisContext,
 ) -> Option<&'a ChangeEvent> {
-    let within_ms = -window_ms(CHANGE_SLACK_MS, 1, service, context)..=window_ms(least_ms, 3, service, context);
+    let within_ms =
+        -window_ms(CHANGE_SLACK_MS, 1, service, context)..=window_ms(least_ms, 3, service, context);
     context
         .changes
         .iter()
@@ -178,7 +182,10 @@ fn by_picket(change: &ChangeEvent, context: &DiagnosisContext) -> bool {
     context
         .changes
         .iter()
-        .filter(|c| matches!(c.kind, ChangeKind::Picket | ChangeKind::PicketRollback) && c.service == change.service)
+        .filter(|c| {
+            matches!(c.kind, ChangeKind::Picket | ChangeKind::PicketRollback)
+                && c.service == change.service
+        })
         .any(|c| within_ms.contains(&change.at.since_ms(c.at)))
 }
 
@@ -204,24 +211,53 @@ pub struct Observer<'a> {
 
 impl<'a> Observer<'a> {
     #[must_use]
-    pub fn new(service: &'a ServiceId, incident: &'a Incident, context: &'a DiagnosisContext) -> Self {
+    pub fn new(
+        service: &'a ServiceId,
+        incident: &'a Incident,
+        context: &'a DiagnosisContext,
+    ) -> Self {
         let mut callees: BTreeSet<_> = context.graph.callees(service).into_iter().collect();
-        callees.extend(incident.subgraph.iter().filter(|(caller, _)| caller == service).map(|(_, callee)| callee.clone()));
-        let related = callers_of(service, incident, context).into_iter().chain(callees_of(service, incident, context)).collect();
-        Self { incident, context, service, readings: context.readings.get(service), callees, related }
+        callees.extend(
+            incident
+                .subgraph
+                .iter()
+                .filter(|(caller, _)| caller == service)
+                .map(|(_, callee)| callee.clone()),
+        );
+        let related = callers_of(service, incident, context)
+            .into_iter()
+            .chain(callees_of(service, incident, context))
+            .collect();
+        Self {
+            incident,
+            context,
+            service,
+            readings: context.readings.get(service),
+            callees,
+            related,
+        }
     }
 
     fn on(&self, service: &'a ServiceId) -> impl Iterator<Item = &'a Anomaly> {
-        self.incident.anomalies.iter().filter(move |a| &a.service == service)
+        self.incident
+            .anomalies
+            .iter()
+            .filter(move |a| &a.service == service)
     }
 
     fn own(&self, symptom: Symptom) -> Option<&'a Anomaly> {
         // The readings of the connection pools are newer than the anomaly, which lasts two windows
         // longer than its cause.
-        if symptom == Symptom::ConnectionsSaturated && self.readings.is_some_and(|r| matches!(r.pools_full, Some((0, ..)))) {
+        if symptom == Symptom::ConnectionsSaturated
+            && self
+                .readings
+                .is_some_and(|r| matches!(r.pools_full, Some((0, ..))))
+        {
             return None;
         }
-        self.on(self.service).filter(|a| a.symptom == symptom && a.is_established()).min_by_key(|a| a.onset)
+        self.on(self.service)
+            .filter(|a| a.symptom == symptom && a.is_established())
+            .min_by_key(|a| a.onset)
     }
 
     fn caller_anomaly(&self, slow_only: bool) -> Option<&'a Anomaly> {
@@ -229,12 +265,15 @@ impl<'a> Observer<'a> {
         self.incident.anomalies.iter().find(move |a| {
             a.peer.as_ref() == Some(service)
                 && &a.service != service
-                && (a.symptom == Symptom::DependencyLatencyHigh || (!slow_only && a.symptom == Symptom::DependencyErrorsHigh))
+                && (a.symptom == Symptom::DependencyLatencyHigh
+                    || (!slow_only && a.symptom == Symptom::DependencyErrorsHigh))
         })
     }
 
     fn degraded(&self) -> Option<&'a Anomaly> {
-        self.own(Symptom::ErrorRateHigh).or_else(|| self.own(Symptom::LatencyHigh)).or_else(|| self.caller_anomaly(false))
+        self.own(Symptom::ErrorRateHigh)
+            .or_else(|| self.own(Symptom::LatencyHigh))
+            .or_else(|| self.caller_anomaly(false))
     }
 
     /// Returns when its first harmful symptom, or its callers' first complaint, began.
@@ -244,7 +283,8 @@ impl<'a> Observer<'a> {
             .anomalies
             .iter()
             .filter(|a| {
-                (&a.service == self.service && picket_core::severity::has_impact(a.symptom)) || a.peer.as_ref() == Some(self.service)
+                (&a.service == self.service && picket_core::severity::has_impact(a.symptom))
+                    || a.peer.as_ref() == Some(self.service)
             })
             .map(|a| a.onset)
             .min()
@@ -254,13 +294,22 @@ impl<'a> Observer<'a> {
         self.incident
             .anomalies
             .iter()
-            .filter(|a| (&a.service == self.service || a.peer.as_ref() == Some(self.service)) && !is_standalone(a.symptom))
+            .filter(|a| {
+                (&a.service == self.service || a.peer.as_ref() == Some(self.service))
+                    && !is_standalone(a.symptom)
+            })
             .map(|a| a.onset)
             .min()
     }
 
     fn rollout(&self, least_ms: i64) -> Option<&'a ChangeEvent> {
-        change_before(self.service, ChangeKind::Deployment, self.first_harm()?, least_ms, self.context)
+        change_before(
+            self.service,
+            ChangeKind::Deployment,
+            self.first_harm()?,
+            least_ms,
+            self.context,
+        )
     }
 
     fn window_ms(&self, least_ms: i64, reports: i64) -> i64 {
@@ -279,47 +328,83 @@ impl<'a> Observer<'a> {
 
     fn traffic_above(&self) -> bool {
         let shown = self.own(Symptom::TrafficHigh).is_some();
-        self.traffic_ratio().map_or(shown, |ratio| ratio >= TRAFFIC_ABOVE || (shown && ratio >= TRAFFIC_NORMAL))
+        self.traffic_ratio().map_or(shown, |ratio| {
+            ratio >= TRAFFIC_ABOVE || (shown && ratio >= TRAFFIC_NORMAL)
+        })
     }
 
     fn cpu(&self) -> Option<f64> {
-        self.readings.and_then(|r| r.cpu_utilization).filter(|v| v.is_finite())
+        self.readings
+            .and_then(|r| r.cpu_utilization)
+            .filter(|v| v.is_finite())
     }
 
     /// Returns how long memory rose, until the first kill or until the rise was last seen. Memory
     /// that is high but constant does not count.
     fn memory_ramp_ms(&self) -> Option<i64> {
-        let rise = self.own(Symptom::MemoryHigh).filter(|a| a.detector == DetectorKind::Forecast)?;
-        let until = self.own(Symptom::OomKilled).map_or(rise.last_seen, |kill| kill.onset);
+        let rise = self
+            .own(Symptom::MemoryHigh)
+            .filter(|a| a.detector == DetectorKind::Forecast)?;
+        let until = self
+            .own(Symptom::OomKilled)
+            .map_or(rise.last_seen, |kill| kill.onset);
         Some(until.since_ms(rise.onset))
     }
 
     /// Returns the services that deviated at the same time by themselves and have no
     /// calls to or from this one.
     fn spread(&self) -> Vec<&'a ServiceId> {
-        let Some(first) = self.first() else { return Vec::new() };
+        let Some(first) = self.first() else {
+            return Vec::new();
+        };
         let spread_ms = self.window_ms(SPREAD_MS, 2);
         let bad = |service: &'a ServiceId| {
-            self.on(service).filter(|a| matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh)).map(|a| a.onset).min()
+            self.on(service)
+                .filter(|a| matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh))
+                .map(|a| a.onset)
+                .min()
         };
         self.incident
             .services
             .iter()
             .filter(|other| *other != self.service && !self.related.contains(*other))
-            .filter(|other| bad(other).is_some_and(|onset| onset.since_ms(first).abs() <= spread_ms))
-            .filter(|other| !self.on(other).any(|a| is_local_symptom(a.symptom) && !is_standalone(a.symptom)))
             .filter(|other| {
-                bad(other)
-                    .is_none_or(|onset| change_before(other, ChangeKind::Deployment, onset, ROLLOUT_RECENT_MS, self.context).is_none())
+                bad(other).is_some_and(|onset| onset.since_ms(first).abs() <= spread_ms)
             })
-            .filter(|other| !self.context.graph.callees(other).iter().any(|callee| is_unhealthy(callee, self.incident)))
+            .filter(|other| {
+                !self
+                    .on(other)
+                    .any(|a| is_local_symptom(a.symptom) && !is_standalone(a.symptom))
+            })
+            .filter(|other| {
+                bad(other).is_none_or(|onset| {
+                    change_before(
+                        other,
+                        ChangeKind::Deployment,
+                        onset,
+                        ROLLOUT_RECENT_MS,
+                        self.context,
+                    )
+                    .is_none()
+                })
+            })
+            .filter(|other| {
+                !self
+                    .context
+                    .graph
+                    .callees(other)
+                    .iter()
+                    .any(|callee| is_unhealthy(callee, self.incident))
+            })
             .collect()
     }
 
     fn known(&self) -> bool {
         match &self.context.facts {
             Some(facts) => facts.services.contains_key(self.service),
-            None => self.readings.is_some() || self.context.graph.services().any(|s| s == self.service),
+            None => {
+                self.readings.is_some() || self.context.graph.services().any(|s| s == self.service)
+            }
         }
     }
 
@@ -335,18 +420,32 @@ impl<'a> Observer<'a> {
             at: at.unwrap_or(now),
         };
         let by = |found: Option<&Anomaly>, yes: &str, no: &str| match found {
-            Some(a) => answer(true, format!("{yes} ({})", figures(a)), E::Anomaly, Some(a.last_seen)),
+            Some(a) => answer(
+                true,
+                format!("{yes} ({})", figures(a)),
+                E::Anomaly,
+                Some(a.last_seen),
+            ),
             None => answer(false, no.to_owned(), E::Absence, None),
         };
-        let yes_or_no = |yes: bool, source: E, at: Option<Timestamp>, if_yes: String, if_no: String| {
-            answer(yes, if yes { if_yes } else { if_no }, source, at)
+        let yes_or_no =
+            |yes: bool, source: E, at: Option<Timestamp>, if_yes: String, if_no: String| {
+                answer(yes, if yes { if_yes } else { if_no }, source, at)
+            };
+        let unread = |what: &str| Observation {
+            present: None,
+            text: format!("no reading of {what} of {name}"),
+            source: E::Absence,
+            at: now,
         };
-        let unread =
-            |what: &str| Observation { present: None, text: format!("no reading of {what} of {name}"), source: E::Absence, at: now };
         match sign {
             Sign::Shows(symptom) => {
                 let words = words(symptom);
-                by(self.own(symptom), &format!("{name}: {words}"), &format!("{name} does not show: {words}"))
+                by(
+                    self.own(symptom),
+                    &format!("{name}: {words}"),
+                    &format!("{name} does not show: {words}"),
+                )
             }
             Sign::Degraded => by(
                 self.degraded(),
@@ -372,30 +471,56 @@ impl<'a> Observer<'a> {
             ),
             Sign::RequestsWait => self.requests_wait(),
             Sign::OneNodeOnly => {
-                let Some((full, all, node)) = self.readings.and_then(|r| r.pools_full.clone()) else { return unread("pools by pod") };
+                let Some((full, all, node)) = self.readings.and_then(|r| r.pools_full.clone())
+                else {
+                    return unread("pools by pod");
+                };
                 let node_name = node.as_deref().unwrap_or("one node");
                 yes_or_no(
                     node.is_some() && full > 0 && full < all,
                     E::Facts,
                     None,
-                    format!("only {full} of {all} pods of {name} are affected, all on {node_name}: the node may be the cause"),
+                    format!(
+                        "only {full} of {all} pods of {name} are affected, all on {node_name}: \
+                         the node may be the cause"
+                    ),
                     format!("the pods of {name} that are affected are not those of one node"),
                 )
             }
             Sign::CalleeUnhealthy => {
-                let own = self.own(Symptom::DependencyLatencyHigh).or_else(|| self.own(Symptom::DependencyErrorsHigh));
-                let callee = self.callees.iter().find(|callee| is_unhealthy(callee, self.incident));
+                let own = self
+                    .own(Symptom::DependencyLatencyHigh)
+                    .or_else(|| self.own(Symptom::DependencyErrorsHigh));
+                let callee = self
+                    .callees
+                    .iter()
+                    .find(|callee| is_unhealthy(callee, self.incident));
                 match (own, callee) {
-                    (Some(a), _) => {
-                        answer(true, format!("what {name} calls is slow or fails ({})", figures(a)), E::Anomaly, Some(a.last_seen))
-                    }
-                    (None, Some(callee)) => answer(true, format!("{callee}, which {name} calls, is in trouble"), E::Graph, None),
-                    (None, None) => answer(false, format!("nothing that {name} calls is in trouble"), E::Graph, None),
+                    (Some(a), _) => answer(
+                        true,
+                        format!("what {name} calls is slow or fails ({})", figures(a)),
+                        E::Anomaly,
+                        Some(a.last_seen),
+                    ),
+                    (None, Some(callee)) => answer(
+                        true,
+                        format!("{callee}, which {name} calls, is in trouble"),
+                        E::Graph,
+                        None,
+                    ),
+                    (None, None) => answer(
+                        false,
+                        format!("nothing that {name} calls is in trouble"),
+                        E::Graph,
+                        None,
+                    ),
                 }
             }
             Sign::OwnResourceProblem => by(
-                self.on(self.service)
-                    .find(|a| is_local_symptom(a.symptom) && (!is_standalone(a.symptom) || a.symptom == Symptom::DiskFilling)),
+                self.on(self.service).find(|a| {
+                    is_local_symptom(a.symptom)
+                        && (!is_standalone(a.symptom) || a.symptom == Symptom::DiskFilling)
+                }),
                 &format!("{name} has trouble of its own"),
                 &format!("memory, CPU, pods and connections of {name} are as usual"),
             ),
@@ -409,14 +534,24 @@ impl<'a> Observer<'a> {
             Sign::RolloutJustBefore => self.rollout_sign(ROLLOUT_JUST_BEFORE_MS),
             Sign::RolloutRecent => self.rollout_sign(ROLLOUT_RECENT_MS),
             Sign::MemoryForecast => {
-                let sure = self.memory_ramp_ms().is_some_and(|ms| ms >= self.ramp_ms(SURE_RAMP_MS, SURE_RAMP_REPORTS));
-                let yes = format!("memory of {name} rises towards its limit and does not level off");
-                yes_or_no(sure, E::Anomaly, None, yes, format!("memory of {name} does not rise for long towards its limit"))
+                let sure = self
+                    .memory_ramp_ms()
+                    .is_some_and(|ms| ms >= self.ramp_ms(SURE_RAMP_MS, SURE_RAMP_REPORTS));
+                let yes =
+                    format!("memory of {name} rises towards its limit and does not level off");
+                yes_or_no(
+                    sure,
+                    E::Anomaly,
+                    None,
+                    yes,
+                    format!("memory of {name} does not rise for long towards its limit"),
+                )
             }
             Sign::MemoryRampLong => {
                 let ramp = self.memory_ramp_ms();
                 let seconds = ramp.unwrap_or(0) / 1000;
-                let long = ramp.is_some_and(|ms| ms >= self.ramp_ms(LONG_RAMP_MS, LONG_RAMP_REPORTS));
+                let long =
+                    ramp.is_some_and(|ms| ms >= self.ramp_ms(LONG_RAMP_MS, LONG_RAMP_REPORTS));
                 yes_or_no(
                     long,
                     E::Anomaly,
@@ -427,7 +562,8 @@ impl<'a> Observer<'a> {
             }
             Sign::MemoryRampShort => {
                 let long_ms = self.ramp_ms(LONG_RAMP_MS, LONG_RAMP_REPORTS);
-                let short = self.own(Symptom::OomKilled).is_some() && self.memory_ramp_ms().is_none_or(|ms| ms < long_ms);
+                let short = self.own(Symptom::OomKilled).is_some()
+                    && self.memory_ramp_ms().is_none_or(|ms| ms < long_ms);
                 yes_or_no(
                     short,
                     E::Anomaly,
@@ -437,10 +573,18 @@ impl<'a> Observer<'a> {
                 )
             }
             Sign::WorkingSetAtLimit => {
-                let both =
-                    self.readings.and_then(|r| r.memory_working_set_max_bytes.zip(r.memory_limit_bytes)).filter(|(_, limit)| *limit > 0.0);
-                let Some((used, limit)) = both else { return unread("working set and limit") };
-                let figures = format!("{:.0} of {:.0} MiB", used / 1_048_576.0, limit / 1_048_576.0);
+                let both = self
+                    .readings
+                    .and_then(|r| r.memory_working_set_max_bytes.zip(r.memory_limit_bytes))
+                    .filter(|(_, limit)| *limit > 0.0);
+                let Some((used, limit)) = both else {
+                    return unread("working set and limit");
+                };
+                let figures = format!(
+                    "{:.0} of {:.0} MiB",
+                    used / 1_048_576.0,
+                    limit / 1_048_576.0
+                );
                 yes_or_no(
                     used >= AT_LIMIT * limit,
                     E::Facts,
@@ -450,7 +594,10 @@ impl<'a> Observer<'a> {
                 )
             }
             Sign::TrafficAbove => {
-                let figures = self.traffic_ratio().map_or_else(|| "by its detector".to_owned(), |r| format!("{r:.1} times the usual"));
+                let figures = self.traffic_ratio().map_or_else(
+                    || "by its detector".to_owned(),
+                    |r| format!("{r:.1} times the usual"),
+                );
                 yes_or_no(
                     self.traffic_above(),
                     E::Facts,
@@ -460,7 +607,9 @@ impl<'a> Observer<'a> {
                 )
             }
             Sign::TrafficSustained => {
-                let Some(since) = self.own(Symptom::TrafficHigh) else { return unread("how long traffic is high") };
+                let Some(since) = self.own(Symptom::TrafficHigh) else {
+                    return unread("how long traffic is high");
+                };
                 let seconds = now.since_ms(since.onset) / 1000;
                 yes_or_no(
                     seconds * 1000 >= self.window_ms(SUSTAINED_MS, SUSTAINED_REPORTS),
@@ -471,7 +620,9 @@ impl<'a> Observer<'a> {
                 )
             }
             Sign::NoTraffic => {
-                let Some(rate) = self.readings.and_then(|r| r.request_rate) else { return unread("the request rate") };
+                let Some(rate) = self.readings.and_then(|r| r.request_rate) else {
+                    return unread("the request rate");
+                };
                 yes_or_no(
                     rate <= NO_TRAFFIC,
                     E::Facts,
@@ -481,17 +632,26 @@ impl<'a> Observer<'a> {
                 )
             }
             Sign::ScaledToZero => {
-                let before = self.readings.filter(|r| r.replicas_desired == Some(0)).and_then(|r| r.replicas_before_zero);
+                let before = self
+                    .readings
+                    .filter(|r| r.replicas_desired == Some(0))
+                    .and_then(|r| r.replicas_before_zero);
                 yes_or_no(
                     before.is_some(),
                     E::Facts,
                     None,
-                    format!("{name} has no replicas since picket scaled it from {} to zero", before.unwrap_or_default()),
+                    format!(
+                        "{name} has no replicas since picket scaled it from {} to zero",
+                        before.unwrap_or_default()
+                    ),
                     format!("{name} does not stand at zero replicas by picket's doing"),
                 )
             }
             Sign::CpuNearLimit => {
-                let figures = self.cpu().map_or_else(|| "by its detector".to_owned(), |u| format!("{:.0} % of its limit", u * 100.0));
+                let figures = self.cpu().map_or_else(
+                    || "by its detector".to_owned(),
+                    |u| format!("{:.0} % of its limit", u * 100.0),
+                );
                 let near = self.cpu().map_or_else(
                     || self.own(Symptom::CpuHigh).is_some(),
                     |u| u >= CPU_NEAR || (u >= CPU_MODEST && self.own(Symptom::CpuHigh).is_some()),
@@ -511,12 +671,28 @@ impl<'a> Observer<'a> {
                     None if high => Some(false),
                     None => self.own(Symptom::CpuLow).map(|_| true),
                 };
-                let Some(modest) = modest else { return unread("CPU") };
-                yes_or_no(modest, E::Facts, None, format!("CPU of {name} is well below its limit"), format!("CPU of {name} is busy"))
+                let Some(modest) = modest else {
+                    return unread("CPU");
+                };
+                yes_or_no(
+                    modest,
+                    E::Facts,
+                    None,
+                    format!("CPU of {name} is well below its limit"),
+                    format!("CPU of {name} is busy"),
+                )
             }
             Sign::FirstToShow => {
-                let earliest = self.incident.anomalies.iter().filter(|a| !is_standalone(a.symptom)).map(|a| a.onset).min();
-                let (Some(first), Some(earliest)) = (self.first(), earliest) else { return unread("the onset") };
+                let earliest = self
+                    .incident
+                    .anomalies
+                    .iter()
+                    .filter(|a| !is_standalone(a.symptom))
+                    .map(|a| a.onset)
+                    .min();
+                let (Some(first), Some(earliest)) = (self.first(), earliest) else {
+                    return unread("the onset");
+                };
                 let late = first.since_ms(earliest);
                 yes_or_no(
                     late <= self.window_ms(ONSET_SLACK_MS, 1),
@@ -533,13 +709,18 @@ impl<'a> Observer<'a> {
                     others.len() >= SPREAD_SERVICES,
                     E::Graph,
                     None,
-                    format!("{} went bad at the same time and neither call {name} nor are called by it", names.join(", ")),
+                    format!(
+                        "{} went bad at the same time and neither call {name} nor are called by it",
+                        names.join(", ")
+                    ),
                     format!("no group of unrelated services went bad together with {name}"),
                 )
             }
             Sign::SeriousFinding => {
-                let found =
-                    self.on(self.service).filter(|a| a.symptom == Symptom::SecurityFinding).max_by(|a, b| a.score.total_cmp(&b.score));
+                let found = self
+                    .on(self.service)
+                    .filter(|a| a.symptom == Symptom::SecurityFinding)
+                    .max_by(|a, b| a.score.total_cmp(&b.score));
                 by(
                     found.filter(|a| a.score >= SERIOUS_FINDING_SCORE),
                     &format!("a grave security finding on {name}"),
@@ -554,33 +735,62 @@ impl<'a> Observer<'a> {
         let pool = self.own(Symptom::ConnectionsSaturated);
         let is_measured = pool.is_some() || self.readings.is_some_and(|r| r.pools_full.is_some());
         let (present, text, source, at) = match pool {
-            Some(a) => {
-                (Some(true), format!("requests to {name} wait for a connection ({})", figures(a)), EvidenceSource::Anomaly, a.last_seen)
-            }
-            None if is_measured => (Some(false), format!("{name} has connections left"), EvidenceSource::Absence, now),
-            None if self.cpu().is_some() && self.own(Symptom::CpuLow).is_none() => {
-                (Some(false), format!("CPU of {name} is as busy as usual"), EvidenceSource::Absence, now)
-            }
-            None => (None, format!("no reading of a connection pool of {name}"), EvidenceSource::Absence, now),
+            Some(a) => (
+                Some(true),
+                format!("requests to {name} wait for a connection ({})", figures(a)),
+                EvidenceSource::Anomaly,
+                a.last_seen,
+            ),
+            None if is_measured => (
+                Some(false),
+                format!("{name} has connections left"),
+                EvidenceSource::Absence,
+                now,
+            ),
+            None if self.cpu().is_some() && self.own(Symptom::CpuLow).is_none() => (
+                Some(false),
+                format!("CPU of {name} is as busy as usual"),
+                EvidenceSource::Absence,
+                now,
+            ),
+            None => (
+                None,
+                format!("no reading of a connection pool of {name}"),
+                EvidenceSource::Absence,
+                now,
+            ),
         };
-        Observation { present, text, source, at }
+        Observation {
+            present,
+            text,
+            source,
+            at,
+        }
     }
 
     fn rollout_sign(&self, least_ms: i64) -> Observation {
         let name = &self.service.name;
         match self.rollout(least_ms) {
             Some(change) => {
-                let before = self.first_harm().map_or(0, |first| first.since_ms(change.at).max(0) / 1000);
+                let before = self
+                    .first_harm()
+                    .map_or(0, |first| first.since_ms(change.at).max(0) / 1000);
                 Observation {
                     present: Some(true),
-                    text: format!("{name} was changed {before} s before the trouble: {}", change.what),
+                    text: format!(
+                        "{name} was changed {before} s before the trouble: {}",
+                        change.what
+                    ),
                     source: EvidenceSource::Change,
                     at: change.at,
                 }
             }
             None => Observation {
                 present: Some(false),
-                text: format!("no rollout of {name} in the {} minutes before the trouble", least_ms / 60_000),
+                text: format!(
+                    "no rollout of {name} in the {} minutes before the trouble",
+                    least_ms / 60_000
+                ),
                 source: EvidenceSource::Absence,
                 at: self.context.now,
             },
@@ -592,6 +802,7 @@ fn is_unhealthy(service: &ServiceId, incident: &Incident) -> bool {
     incident.anomalies.iter().any(|a| {
         &a.service == service
             && !is_standalone(a.symptom)
-            && (is_local_symptom(a.symptom) || matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh))
+            && (is_local_symptom(a.symptom)
+                || matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh))
     })
 }

@@ -44,12 +44,19 @@ const CPU_STEP_MILLICORES: f64 = 10.0;
 /// `object` names the volume claim, certificate or container that the symptom is about. Without it,
 /// the most urgent claim or certificate is used, and of several containers none.
 #[must_use]
-pub fn remedy_for(cause: Cause, service: &ServiceId, object: Option<&str>, context: &DiagnosisContext) -> Option<Action> {
+pub fn remedy_for(
+    cause: Cause,
+    service: &ServiceId,
+    object: Option<&str>,
+    context: &DiagnosisContext,
+) -> Option<Action> {
     let readings = context.readings.get(service);
     if readings.is_some_and(|readings| obstacle(cause, readings, object).is_some()) {
         return None;
     }
-    let sized = |size: fn(&Readings, &ServiceId) -> Option<Remediation>| readings.and_then(|r| size(r, service));
+    let sized = |size: fn(&Readings, &ServiceId) -> Option<Remediation>| {
+        readings.and_then(|r| size(r, service))
+    };
     let remediation = match cause {
         Cause::MemoryLimitTooLow => memory_limit(readings?, service, object)?,
         Cause::MemoryLeak | Cause::StuckProcess => Remediation::RolloutRestart,
@@ -59,11 +66,18 @@ pub fn remedy_for(cause: Cause, service: &ServiceId, object: Option<&str>, conte
         Cause::CertificateExpiring => renewal(readings, object)?,
         Cause::SlowDependency => return None,
         Cause::OverRequested => sized(rightsized)?,
-        Cause::IdleService => sized(|r, _| r.replicas_desired.filter(|n| *n > 0).map(|from| Remediation::Scale { replicas: 0, from }))?,
+        Cause::IdleService => sized(|r, _| {
+            r.replicas_desired
+                .filter(|n| *n > 0)
+                .map(|from| Remediation::Scale { replicas: 0, from })
+        })?,
         Cause::ScaledToZero => sized(|r, _| back_from_zero(r))?,
         Cause::SuspiciousWorkload => Remediation::Quarantine,
     };
-    Some(Action { service: service.clone(), remediation })
+    Some(Action {
+        service: service.clone(),
+        remediation,
+    })
 }
 
 /// Same as [`remedy_for`], for the most urgent volume claim or certificate.
@@ -73,45 +87,71 @@ pub fn remedy(cause: Cause, service: &ServiceId, context: &DiagnosisContext) -> 
 }
 
 fn container(readings: &Readings, service: &ServiceId) -> String {
-    readings.container.clone().unwrap_or_else(|| service.name.clone())
+    readings
+        .container
+        .clone()
+        .unwrap_or_else(|| service.name.clone())
 }
 
 fn positive(value: Option<f64>) -> Option<f64> {
     value.filter(|v| v.is_finite() && *v > 0.0)
 }
 
-fn memory_limit(readings: &Readings, service: &ServiceId, object: Option<&str>) -> Option<Remediation> {
+fn memory_limit(
+    readings: &Readings,
+    service: &ServiceId,
+    object: Option<&str>,
+) -> Option<Remediation> {
     let (container, limit, seen) = match killed_container(readings, object) {
         // The observed working set is that of the pod and not of this container.
         Some(one) => (one.name.clone(), positive(one.memory_limit_bytes)?, None),
-        None => (container(readings, service), positive(readings.memory_limit_bytes)?, positive(readings.memory_working_set_max_bytes)),
+        None => (
+            container(readings, service),
+            positive(readings.memory_limit_bytes)?,
+            positive(readings.memory_working_set_max_bytes),
+        ),
     };
     let bytes = (seen.unwrap_or(limit) * MEMORY_HEADROOM).max(limit * MEMORY_STEP);
-    Some(Remediation::SetMemoryLimit { container, limit_bytes: round_up(bytes, MIB) })
+    Some(Remediation::SetMemoryLimit {
+        container,
+        limit_bytes: round_up(bytes, MIB),
+    })
 }
 
 fn previous_revision(readings: &Readings) -> Option<Remediation> {
     let (now, before) = readings.revision?;
-    (before > 0 && before != now).then_some(Remediation::Rollback { to_revision: before })
+    (before > 0 && before != now).then_some(Remediation::Rollback {
+        to_revision: before,
+    })
 }
 
 fn more_replicas(readings: &Readings) -> Option<Remediation> {
     let from = readings.replicas_desired.filter(|n| *n > 0)?;
-    let by_rate = positive(readings.request_rate).zip(positive(readings.request_rate_usual)).map(|(now, usual)| now / usual);
+    let by_rate = positive(readings.request_rate)
+        .zip(positive(readings.request_rate_usual))
+        .map(|(now, usual)| now / usual);
     let by_cpu = positive(readings.cpu_utilization).map(|used| used / CPU_TARGET);
     let ratio = by_rate.into_iter().chain(by_cpu).fold(f64::NAN, f64::max);
     if ratio.is_nan() {
         return None;
     }
-    let wanted = (f64::from(from) * ratio - 1e-6).ceil().min(f64::from(u32::MAX / SCALE_MAX)) as u32;
-    Some(Remediation::Scale { replicas: wanted.clamp(from + 1, (from * SCALE_MAX).max(from + 1)), from })
+    let wanted = (f64::from(from) * ratio - 1e-6)
+        .ceil()
+        .min(f64::from(u32::MAX / SCALE_MAX)) as u32;
+    Some(Remediation::Scale {
+        replicas: wanted.clamp(from + 1, (from * SCALE_MAX).max(from + 1)),
+        from,
+    })
 }
 
 /// Scales the service. If an autoscaler controls the replicas, raises its maximum instead, but only
 /// once the maximum is reached; until then the autoscaler can still scale by itself.
 fn scale_up(readings: &Readings) -> Option<Remediation> {
     let more = more_replicas(readings)?;
-    let (Some(autoscaler), Remediation::Scale { replicas, from }) = (&readings.autoscaler, &more) else { return Some(more) };
+    let (Some(autoscaler), Remediation::Scale { replicas, from }) = (&readings.autoscaler, &more)
+    else {
+        return Some(more);
+    };
     (*from >= autoscaler.max).then(|| Remediation::SetReplicaBounds {
         autoscaler: autoscaler.name.clone(),
         min: autoscaler.min.max(1),
@@ -123,8 +163,13 @@ fn scale_up(readings: &Readings) -> Option<Remediation> {
 /// Restores the previous number of replicas, limited to what one action may add to a
 /// service without replicas.
 fn back_from_zero(readings: &Readings) -> Option<Remediation> {
-    let before = readings.replicas_before_zero.filter(|_| readings.replicas_desired == Some(0))?;
-    Some(Remediation::Scale { replicas: before.clamp(1, SCALE_FACTOR_MAX), from: 0 })
+    let before = readings
+        .replicas_before_zero
+        .filter(|_| readings.replicas_desired == Some(0))?;
+    Some(Remediation::Scale {
+        replicas: before.clamp(1, SCALE_FACTOR_MAX),
+        from: 0,
+    })
 }
 
 fn larger_volume(readings: &Readings, object: Option<&str>) -> Option<Remediation> {
@@ -133,28 +178,59 @@ fn larger_volume(readings: &Readings, object: Option<&str>) -> Option<Remediatio
     };
     let full = |v: &(String, f64, f64, f64)| 1.0 - v.2 / v.1;
     let (claim, capacity, available, growth) = match object {
-        Some(name) => readings.volumes.iter().filter(usable).find(|v| v.0 == name)?,
-        None => readings.volumes.iter().filter(usable).filter(|v| full(v) >= VOLUME_USED).max_by(|a, b| full(a).total_cmp(&full(b)))?,
+        Some(name) => readings
+            .volumes
+            .iter()
+            .filter(usable)
+            .find(|v| v.0 == name)?,
+        None => readings
+            .volumes
+            .iter()
+            .filter(usable)
+            .filter(|v| full(v) >= VOLUME_USED)
+            .max_by(|a, b| full(a).total_cmp(&full(b)))?,
     };
     let lasting = capacity - available + growth.max(0.0) * VOLUME_LASTS_S;
     let size = lasting.clamp(capacity * VOLUME_STEP, capacity * VOLUME_MAX);
-    Some(Remediation::ExpandVolume { claim: claim.clone(), size_bytes: round_up(size, GIB) })
+    Some(Remediation::ExpandVolume {
+        claim: claim.clone(),
+        size_bytes: round_up(size, GIB),
+    })
 }
 
 fn renewal(readings: Option<&Readings>, object: Option<&str>) -> Option<Remediation> {
-    let soonest = || readings?.certificates.iter().filter(|c| c.1.is_finite()).min_by(|a, b| a.1.total_cmp(&b.1)).map(|c| c.0.as_str());
-    object.or_else(soonest).map(|secret| Remediation::RenewCertificate { secret: secret.to_owned() })
+    let soonest = || {
+        readings?
+            .certificates
+            .iter()
+            .filter(|c| c.1.is_finite())
+            .min_by(|a, b| a.1.total_cmp(&b.1))
+            .map(|c| c.0.as_str())
+    };
+    object
+        .or_else(soonest)
+        .map(|secret| Remediation::RenewCertificate {
+            secret: secret.to_owned(),
+        })
 }
 
 fn rightsized(readings: &Readings, service: &ServiceId) -> Option<Remediation> {
-    let cpu = readings.cpu_p95_cores.filter(|v| v.is_finite() && *v >= 0.0)?;
+    let cpu = readings
+        .cpu_p95_cores
+        .filter(|v| v.is_finite() && *v >= 0.0)?;
     let memory = positive(readings.memory_working_set_max_bytes)?;
     let heap = positive(readings.heap_limit_bytes).unwrap_or(0.0);
-    let millicores = ((cpu * 1000.0 / CPU_STEP_MILLICORES - 1e-6).ceil().max(0.0) * CPU_STEP_MILLICORES) as u64;
+    let millicores =
+        ((cpu * 1000.0 / CPU_STEP_MILLICORES - 1e-6).ceil().max(0.0) * CPU_STEP_MILLICORES) as u64;
     Some(Remediation::SetResources {
         container: container(readings, service),
         cpu_request_millicores: millicores.max(CPU_FLOOR_MILLICORES),
-        memory_bytes: round_up((memory * RIGHTSIZE_MEMORY).max(MEMORY_FLOOR_MIB * MIB).max(heap * HEAP_HEADROOM), MIB),
+        memory_bytes: round_up(
+            (memory * RIGHTSIZE_MEMORY)
+                .max(MEMORY_FLOOR_MIB * MIB)
+                .max(heap * HEAP_HEADROOM),
+            MIB,
+        ),
     })
 }
 
@@ -191,10 +267,19 @@ mod tests {
         let limit = |mib: f64, seen: f64| {
             sized(
                 Cause::MemoryLimitTooLow,
-                Readings { memory_limit_bytes: Some(mib * MIB), memory_working_set_max_bytes: Some(seen * MIB), ..Readings::default() },
+                Readings {
+                    memory_limit_bytes: Some(mib * MIB),
+                    memory_working_set_max_bytes: Some(seen * MIB),
+                    ..Readings::default()
+                },
             )
         };
-        let to = |mib: u64| Some(Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: mib << 20 });
+        let to = |mib: u64| {
+            Some(Remediation::SetMemoryLimit {
+                container: "cart".into(),
+                limit_bytes: mib << 20,
+            })
+        };
         assert_eq!(limit(256.0, 250.0), to(384));
         assert_eq!(limit(256.0, 400.0), to(500));
         assert_eq!(limit(f64::NAN, 400.0), None);
@@ -213,7 +298,10 @@ mod tests {
                 ..Readings::default()
             },
         ) {
-            Some(Remediation::Scale { replicas, from: was }) => {
+            Some(Remediation::Scale {
+                replicas,
+                from: was,
+            }) => {
                 assert_eq!(was, from);
                 Some(replicas)
             }
@@ -232,20 +320,48 @@ mod tests {
     #[test]
     fn raises_autoscaler_maximum_only_when_reached() {
         let surge = |from: u32, max: u32| {
-            let autoscaler = Some(Autoscaler { name: "cart".into(), min: 2, max });
+            let autoscaler = Some(Autoscaler {
+                name: "cart".into(),
+                min: 2,
+                max,
+            });
             sized(
                 Cause::LoadSurge,
-                Readings { replicas_desired: Some(from), cpu_utilization: Some(0.9), autoscaler, ..Readings::default() },
+                Readings {
+                    replicas_desired: Some(from),
+                    cpu_utilization: Some(0.9),
+                    autoscaler,
+                    ..Readings::default()
+                },
             )
         };
         assert_eq!(surge(4, 6), None, "the autoscaler can still scale");
-        assert_eq!(surge(6, 6), Some(Remediation::SetReplicaBounds { autoscaler: "cart".into(), min: 2, max: 9, from_max: 6 }));
+        assert_eq!(
+            surge(6, 6),
+            Some(Remediation::SetReplicaBounds {
+                autoscaler: "cart".into(),
+                min: 2,
+                max: 9,
+                from_max: 6
+            })
+        );
     }
 
     #[test]
     fn rollback_goes_to_the_revision_before() {
-        let back = |revision| sized(Cause::BadDeployment, Readings { revision, ..Readings::default() });
-        assert_eq!(back(Some((7, 5))), Some(Remediation::Rollback { to_revision: 5 }));
+        let back = |revision| {
+            sized(
+                Cause::BadDeployment,
+                Readings {
+                    revision,
+                    ..Readings::default()
+                },
+            )
+        };
+        assert_eq!(
+            back(Some((7, 5))),
+            Some(Remediation::Rollback { to_revision: 5 })
+        );
         assert_eq!(back(Some((1, 0))), None);
         assert_eq!(back(None), None);
     }
@@ -256,12 +372,20 @@ mod tests {
             sized(
                 Cause::DiskFilling,
                 Readings {
-                    volumes: vec![("small".into(), GIB, GIB * 0.9, 0.0), ("data".into(), 10.0 * GIB, GIB, growth)],
+                    volumes: vec![
+                        ("small".into(), GIB, GIB * 0.9, 0.0),
+                        ("data".into(), 10.0 * GIB, GIB, growth),
+                    ],
                     ..Readings::default()
                 },
             )
         };
-        let to = |gib: u64| Some(Remediation::ExpandVolume { claim: "data".into(), size_bytes: gib << 30 });
+        let to = |gib: u64| {
+            Some(Remediation::ExpandVolume {
+                claim: "data".into(),
+                size_bytes: gib << 30,
+            })
+        };
         assert_eq!(grow(0.0), to(15));
         assert_eq!(grow(GIB / 86_400.0), to(16));
         assert_eq!(grow(GIB), to(40));
@@ -273,11 +397,19 @@ mod tests {
         let to = |cpu: f64, mib: f64| {
             sized(
                 Cause::OverRequested,
-                Readings { cpu_p95_cores: Some(cpu), memory_working_set_max_bytes: Some(mib * MIB), ..Readings::default() },
+                Readings {
+                    cpu_p95_cores: Some(cpu),
+                    memory_working_set_max_bytes: Some(mib * MIB),
+                    ..Readings::default()
+                },
             )
         };
         let expect = |cpu: u64, mib: u64| {
-            Some(Remediation::SetResources { container: "cart".into(), cpu_request_millicores: cpu, memory_bytes: mib << 20 })
+            Some(Remediation::SetResources {
+                container: "cart".into(),
+                cpu_request_millicores: cpu,
+                memory_bytes: mib << 20,
+            })
         };
         assert_eq!(to(0.121, 200.0), expect(130, 230));
         assert_eq!(to(0.001, 10.0), expect(25, 64));
@@ -288,33 +420,74 @@ mod tests {
             heap_limit_bytes: Some(GIB),
             ..Readings::default()
         };
-        assert_eq!(sized(Cause::OverRequested, with_heap), expect(50, 1280), "a heap may grow to its maximum, whatever it uses now");
+        assert_eq!(
+            sized(Cause::OverRequested, with_heap),
+            expect(50, 1280),
+            "a heap may grow to its maximum, whatever it uses now"
+        );
     }
 
     #[test]
     fn sizes_other_remedies() {
         assert_eq!(
-            sized(Cause::IdleService, Readings { replicas_desired: Some(3), ..Readings::default() }),
-            Some(Remediation::Scale { replicas: 0, from: 3 })
+            sized(
+                Cause::IdleService,
+                Readings {
+                    replicas_desired: Some(3),
+                    ..Readings::default()
+                }
+            ),
+            Some(Remediation::Scale {
+                replicas: 0,
+                from: 3
+            })
         );
-        assert_eq!(sized(Cause::IdleService, Readings { replicas_desired: Some(0), ..Readings::default() }), None);
+        assert_eq!(
+            sized(
+                Cause::IdleService,
+                Readings {
+                    replicas_desired: Some(0),
+                    ..Readings::default()
+                }
+            ),
+            None
+        );
         let back = |desired, before| {
-            let readings = Readings { replicas_desired: Some(desired), replicas_before_zero: before, ..Readings::default() };
+            let readings = Readings {
+                replicas_desired: Some(desired),
+                replicas_before_zero: before,
+                ..Readings::default()
+            };
             sized(Cause::ScaledToZero, readings)
         };
         for (before, replicas) in [(3, 3), (0, 1), (40, 4)] {
-            assert_eq!(back(0, Some(before)), Some(Remediation::Scale { replicas, from: 0 }), "{before}");
+            assert_eq!(
+                back(0, Some(before)),
+                Some(Remediation::Scale { replicas, from: 0 }),
+                "{before}"
+            );
         }
         assert_eq!((back(0, None), back(2, Some(3))), (None, None));
         assert_eq!(
             sized(
                 Cause::CertificateExpiring,
-                Readings { certificates: vec![("later".into(), 9e6), ("soon".into(), 3600.0)], ..Readings::default() }
+                Readings {
+                    certificates: vec![("later".into(), 9e6), ("soon".into(), 3600.0)],
+                    ..Readings::default()
+                }
             ),
-            Some(Remediation::RenewCertificate { secret: "soon".into() })
+            Some(Remediation::RenewCertificate {
+                secret: "soon".into()
+            })
         );
-        assert_eq!(sized(Cause::SuspiciousWorkload, Readings::default()), Some(Remediation::Quarantine));
-        assert_eq!(sized(Cause::StuckProcess, Readings::default()), Some(Remediation::RolloutRestart));
+        assert_eq!(
+            sized(Cause::SuspiciousWorkload, Readings::default()),
+            Some(Remediation::Quarantine)
+        );
+        assert_eq!(
+            sized(Cause::StuckProcess, Readings::default()),
+            Some(Remediation::RolloutRestart)
+        );
         assert_eq!(sized(Cause::SlowDependency, Readings::default()), None);
     }
 }

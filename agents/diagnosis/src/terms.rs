@@ -2,8 +2,9 @@
 
 /// Words that are too common to be useful.
 const STOP: [&str; 34] = [
-    "a", "an", "and", "are", "as", "at", "be", "by", "can", "do", "does", "for", "from", "has", "have", "if", "in", "is", "it", "its",
-    "not", "of", "on", "or", "that", "the", "then", "there", "this", "to", "was", "when", "which", "with",
+    "a", "an", "and", "are", "as", "at", "be", "by", "can", "do", "does", "for", "from", "has",
+    "have", "if", "in", "is", "it", "its", "not", "of", "on", "or", "that", "the", "then", "there",
+    "this", "to", "was", "when", "which", "with",
 ];
 /// Marks stems, so that they differ from words with the same spelling. No word
 /// contains this character.
@@ -79,7 +80,13 @@ fn without_past(stem: &mut String) {
         }
         return;
     }
-    let Some(before) = stem.strip_suffix("ed").or_else(|| stem.strip_suffix("ing")).filter(|before| has_vowel(before)) else { return };
+    let Some(before) = stem
+        .strip_suffix("ed")
+        .or_else(|| stem.strip_suffix("ing"))
+        .filter(|before| has_vowel(before))
+    else {
+        return;
+    };
     let length = before.len();
     stem.truncate(length);
     let doubled = length >= 2 && stem.as_bytes()[length - 1] == stem.as_bytes()[length - 2];
@@ -100,7 +107,9 @@ fn has_vowel(word: &str) -> bool {
 
 /// Porter's condition `m > 0`.
 fn vowel_then_consonant(word: &str) -> bool {
-    word.bytes().skip_while(|b| !is_vowel(*b)).any(|b| !is_vowel(b))
+    word.bytes()
+        .skip_while(|b| !is_vowel(*b))
+        .any(|b| !is_vowel(b))
 }
 
 #[cfg(test)]
@@ -138,7 +147,11 @@ mod tests {
             &["agree", "agreed", "agrees"],
         ];
         for family in families {
-            assert!(family.iter().all(|word| stem(word) == stem(family[0])), "{:?}", family.iter().map(|w| stem(w)).collect::<Vec<_>>());
+            assert!(
+                family.iter().all(|word| stem(word) == stem(family[0])),
+                "{:?}",
+                family.iter().map(|w| stem(w)).collect::<Vec<_>>()
+            );
         }
         for (one, other) in [("operator", "operation"), ("string", "str"), ("need", "ne")] {
             assert_ne!(stem(one), stem(other));
@@ -147,7 +160,10 @@ mod tests {
 
     #[test]
     fn emits_word_and_stem() {
-        assert_eq!(terms("The disks_are Full"), ["~disk", "disks", "~full", "full"]);
+        assert_eq!(
+            terms("The disks_are Full"),
+            ["~disk", "disks", "~full", "full"]
+        );
         assert!(terms("of the — / ...").is_empty());
     }
 

@@ -15,8 +15,8 @@ use picket_core::knowledge::Passage;
 use picket_core::ports::DiagnosisContext;
 use std::collections::BTreeSet;
 
-/// A cause may be measured this much later than its effect, because the effect may have a faster detector. If two reporting intervals of
-/// the service are longer, they are used instead.
+/// A cause may be measured this much later than its effect, because the effect may have a faster
+/// detector. If two reporting intervals of the service are longer, they are used instead.
 const LATER_MS: i64 = 60_000;
 
 /// Why a hypothesis was rejected.
@@ -60,7 +60,10 @@ pub fn validate(
     let contradicted = |why: String| Err(Rejection::Contradicted(why));
     let service = &hypothesis.service;
     if !hypothesis.probability.is_finite() || !(0.0..=1.0).contains(&hypothesis.probability) {
-        return contradicted(format!("its probability {} is not a number between 0 and 1", hypothesis.probability));
+        return contradicted(format!(
+            "its probability {} is not a number between 0 and 1",
+            hypothesis.probability
+        ));
     }
     if !belongs(service, incident) {
         return contradicted(format!("{service} is not part of the incident"));
@@ -72,10 +75,16 @@ pub fn validate(
     }
     if let Some(action) = action {
         if !belongs(&action.service, incident) {
-            return contradicted(format!("the action is on {}, outside the incident's blast radius", action.service));
+            return contradicted(format!(
+                "the action is on {}, outside the incident's blast radius",
+                action.service
+            ));
         }
         if &action.service != service {
-            return contradicted(format!("the action is on {}, the cause on {service}", action.service));
+            return contradicted(format!(
+                "the action is on {}, the cause on {service}",
+                action.service
+            ));
         }
         if !cause.remedies().contains(&action.kind()) {
             return contradicted(format!("{} is no remedy for {cause}", action.kind()));
@@ -88,8 +97,13 @@ fn check_citations(hypothesis: &Hypothesis, evidence: &[Evidence]) -> Result<(),
     let find = |id: &String| evidence.iter().find(|e| &e.id == id);
     let all_exist = hypothesis.citations.iter().all(|id| find(id).is_some());
     // A rank on the graph or a passage of a runbook is not an observation.
-    let observed =
-        |e: &Evidence| e.weight > 0.0 && matches!(e.source, EvidenceSource::Anomaly | EvidenceSource::Change | EvidenceSource::Facts);
+    let observed = |e: &Evidence| {
+        e.weight > 0.0
+            && matches!(
+                e.source,
+                EvidenceSource::Anomaly | EvidenceSource::Change | EvidenceSource::Facts
+            )
+    };
     if !all_exist || !hypothesis.citations.iter().filter_map(find).any(observed) {
         return Err(Rejection::Uncited);
     }
@@ -98,17 +112,31 @@ fn check_citations(hypothesis: &Hypothesis, evidence: &[Evidence]) -> Result<(),
 
 fn belongs(service: &ServiceId, incident: &Incident) -> bool {
     incident.services.contains(service)
-        || incident.anomalies.iter().any(|a| &a.service == service || a.peer.as_ref() == Some(service))
-        || incident.subgraph.iter().any(|(caller, callee)| caller == service || callee == service)
+        || incident
+            .anomalies
+            .iter()
+            .any(|a| &a.service == service || a.peer.as_ref() == Some(service))
+        || incident
+            .subgraph
+            .iter()
+            .any(|(caller, callee)| caller == service || callee == service)
 }
 
-fn check_key_evidence(cause: Cause, service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> Result<(), Rejection> {
+fn check_key_evidence(
+    cause: Cause,
+    service: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> Result<(), Rejection> {
     let observer = Observer::new(service, incident, context);
     for group in profile(cause).key {
         let seen: Vec<_> = group.iter().map(|sign| observer.observe(*sign)).collect();
         if !seen.iter().any(|s| s.present == Some(true)) {
             let missing: Vec<_> = seen.into_iter().map(|s| s.text).collect();
-            return Err(Rejection::Contradicted(format!("{cause} needs evidence that is missing: {}", missing.join("; "))));
+            return Err(Rejection::Contradicted(format!(
+                "{cause} needs evidence that is missing: {}",
+                missing.join("; ")
+            )));
         }
     }
     Ok(())
@@ -116,20 +144,43 @@ fn check_key_evidence(cause: Cause, service: &ServiceId, incident: &Incident, co
 
 /// Checks that the cause could have harmed a service with a symptom: the service
 /// itself or one that calls it.
-fn check_call_path(cause: Cause, service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> Result<(), Rejection> {
+fn check_call_path(
+    cause: Cause,
+    service: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> Result<(), Rejection> {
     let callers = callers_of(service, incident, context);
     // A load surge also harms the services that are called.
-    let callees = if cause == Cause::LoadSurge { callees_of(service, incident, context) } else { BTreeSet::new() };
+    let callees = if cause == Cause::LoadSurge {
+        callees_of(service, incident, context)
+    } else {
+        BTreeSet::new()
+    };
     let reached = |s: &ServiceId| s == service || callers.contains(s) || callees.contains(s);
-    if incident.anomalies.iter().any(|a| !is_standalone(a.symptom) && reached(&a.service)) {
+    if incident
+        .anomalies
+        .iter()
+        .any(|a| !is_standalone(a.symptom) && reached(&a.service))
+    {
         return Ok(());
     }
-    Err(Rejection::Contradicted(format!("no service that shows a symptom calls {service}, directly or not")))
+    Err(Rejection::Contradicted(format!(
+        "no service that shows a symptom calls {service}, directly or not"
+    )))
 }
 
-fn check_onset_order(service: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> Result<(), Rejection> {
-    let Some(began) =
-        incident.anomalies.iter().filter(|a| &a.service == service || a.peer.as_ref() == Some(service)).map(|a| a.onset).min()
+fn check_onset_order(
+    service: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> Result<(), Rejection> {
+    let Some(began) = incident
+        .anomalies
+        .iter()
+        .filter(|a| &a.service == service || a.peer.as_ref() == Some(service))
+        .map(|a| a.onset)
+        .min()
     else {
         return Ok(());
     };
@@ -137,9 +188,18 @@ fn check_onset_order(service: &ServiceId, incident: &Incident, context: &Diagnos
     // Compare with the caller that was harmed last, because earlier ones may have
     // had problems of their own.
     let harmed = |caller: &ServiceId| {
-        incident.anomalies.iter().filter(|a| &a.service == caller && picket_core::severity::has_impact(a.symptom)).map(|a| a.onset).min()
+        incident
+            .anomalies
+            .iter()
+            .filter(|a| &a.service == caller && picket_core::severity::has_impact(a.symptom))
+            .map(|a| a.onset)
+            .min()
     };
-    let Some((latest, caller)) = callers.iter().filter_map(|c| harmed(c).map(|onset| (onset, c))).max_by_key(|(onset, _)| *onset) else {
+    let Some((latest, caller)) = callers
+        .iter()
+        .filter_map(|c| harmed(c).map(|onset| (onset, c)))
+        .max_by_key(|(onset, _)| *onset)
+    else {
         return Ok(());
     };
     let late = began.since_ms(latest);
@@ -157,7 +217,11 @@ pub(crate) fn supports(passage: &Passage, cause: Cause, action: Option<&Action>)
     passage.cause == Some(cause) && action.is_none_or(|a| passage.remedies.contains(&a.kind()))
 }
 
-fn supporting_documents(cause: Cause, action: Option<&Action>, passages: &[Passage]) -> Result<Vec<DocumentId>, Rejection> {
+fn supporting_documents(
+    cause: Cause,
+    action: Option<&Action>,
+    passages: &[Passage],
+) -> Result<Vec<DocumentId>, Rejection> {
     let mut documents: Vec<DocumentId> = Vec::new();
     for passage in passages {
         if supports(passage, cause, action) && !documents.contains(&passage.document) {
@@ -165,9 +229,10 @@ fn supporting_documents(cause: Cause, action: Option<&Action>, passages: &[Passa
         }
     }
     match action {
-        Some(action) if documents.is_empty() => {
-            Err(Rejection::Contradicted(format!("no runbook that was found supports {} for {cause}", action.kind())))
-        }
+        Some(action) if documents.is_empty() => Err(Rejection::Contradicted(format!(
+            "no runbook that was found supports {} for {cause}",
+            action.kind()
+        ))),
         _ => Ok(documents),
     }
 }

@@ -53,11 +53,19 @@ pub struct Row {
 }
 
 const fn row(sign: Sign, present: f64, absent: f64) -> Row {
-    Row { sign, present, absent }
+    Row {
+        sign,
+        present,
+        absent,
+    }
 }
 
 const fn shows(symptom: Symptom, present: f64, absent: f64) -> Row {
-    Row { sign: Sign::Shows(symptom), present, absent }
+    Row {
+        sign: Sign::Shows(symptom),
+        present,
+        absent,
+    }
 }
 
 /// The signs of a cause.
@@ -77,9 +85,11 @@ pub struct Profile {
 }
 
 use Sign::{
-    CalleeUnhealthy, CallersComplain, CallersSlow, CpuModest, CpuNearLimit, Degraded, FirstToShow, KnownPeer, MemoryForecast,
-    MemoryRampLong, MemoryRampShort, NoTraffic, OneNodeOnly, OwnResourceProblem, RequestsWait, RolloutJustBefore, RolloutRecent,
-    ScaledToZero, SeriousFinding, Shows, SpreadUnrelated, TrafficAbove, TrafficSustained, Unmeasured, WorkingSetAtLimit,
+    CalleeUnhealthy, CallersComplain, CallersSlow, CpuModest, CpuNearLimit, Degraded, FirstToShow,
+    KnownPeer, MemoryForecast, MemoryRampLong, MemoryRampShort, NoTraffic, OneNodeOnly,
+    OwnResourceProblem, RequestsWait, RolloutJustBefore, RolloutRecent, ScaledToZero,
+    SeriousFinding, Shows, SpreadUnrelated, TrafficAbove, TrafficSustained, Unmeasured,
+    WorkingSetAtLimit,
 };
 use Symptom as S;
 
@@ -119,7 +129,13 @@ const MEMORY_LIMIT_TOO_LOW: Profile = Profile {
         row(FirstToShow, SLIGHT, -SLIGHT),
     ],
     key: &[&[Shows(S::OomKilled)]],
-    explains: &[S::OomKilled, S::Restarts, S::CrashLoop, S::MemoryHigh, S::ReplicasUnavailable],
+    explains: &[
+        S::OomKilled,
+        S::Restarts,
+        S::CrashLoop,
+        S::MemoryHigh,
+        S::ReplicasUnavailable,
+    ],
     standalone: false,
 };
 
@@ -138,7 +154,14 @@ const MEMORY_LEAK: Profile = Profile {
         row(FirstToShow, SLIGHT, -SLIGHT),
     ],
     key: &[&[Shows(S::MemoryHigh)], &[MemoryForecast, MemoryRampLong]],
-    explains: &[S::OomKilled, S::Restarts, S::CrashLoop, S::MemoryHigh, S::ReplicasUnavailable, S::CpuHigh],
+    explains: &[
+        S::OomKilled,
+        S::Restarts,
+        S::CrashLoop,
+        S::MemoryHigh,
+        S::ReplicasUnavailable,
+        S::CpuHigh,
+    ],
     standalone: false,
 };
 
@@ -190,7 +213,13 @@ const CRASH_LOOP: Profile = Profile {
         row(FirstToShow, SLIGHT, NOTHING),
     ],
     key: &[&[Shows(S::CrashLoop)], &[RolloutRecent]],
-    explains: &[S::CrashLoop, S::Restarts, S::ReplicasUnavailable, S::CpuLow, S::CpuHigh],
+    explains: &[
+        S::CrashLoop,
+        S::Restarts,
+        S::ReplicasUnavailable,
+        S::CpuLow,
+        S::CpuHigh,
+    ],
     standalone: false,
 };
 
@@ -206,7 +235,14 @@ const LOAD_SURGE: Profile = Profile {
         row(RolloutRecent, -FAIR, SLIGHT),
     ],
     key: &[&[TrafficAbove], &[CpuNearLimit]],
-    explains: &[S::TrafficHigh, S::CpuHigh, S::MemoryHigh, S::ConnectionsSaturated, S::DependencyLatencyHigh, S::DependencyErrorsHigh],
+    explains: &[
+        S::TrafficHigh,
+        S::CpuHigh,
+        S::MemoryHigh,
+        S::ConnectionsSaturated,
+        S::DependencyLatencyHigh,
+        S::DependencyErrorsHigh,
+    ],
     standalone: false,
 };
 
@@ -231,7 +267,10 @@ const STUCK_PROCESS: Profile = Profile {
         row(OneNodeOnly, -PROOF, NOTHING),
         row(FirstToShow, SLIGHT, -SLIGHT),
     ],
-    key: &[&[Degraded], &[Shows(S::ConnectionsSaturated), Shows(S::CpuLow)]],
+    key: &[
+        &[Degraded],
+        &[Shows(S::ConnectionsSaturated), Shows(S::CpuLow)],
+    ],
     explains: &[S::ConnectionsSaturated, S::CpuLow],
     standalone: false,
 };
@@ -330,7 +369,13 @@ const SUSPICIOUS_WORKLOAD: Profile = Profile {
 };
 
 /// Symptoms that follow from any degradation of the service itself.
-pub const FOLLOWS_HERE: [Symptom; 5] = [S::LatencyHigh, S::ErrorRateHigh, S::ErrorLogsHigh, S::TrafficLow, S::JointlyUnusual];
+pub const FOLLOWS_HERE: [Symptom; 5] = [
+    S::LatencyHigh,
+    S::ErrorRateHigh,
+    S::ErrorLogsHigh,
+    S::TrafficLow,
+    S::JointlyUnusual,
+];
 
 /// Symptoms that a degraded service causes in the services that call it, directly or indirectly.
 pub const FOLLOWS_AT_CALLERS: [Symptom; 10] = [
@@ -350,5 +395,11 @@ pub const FOLLOWS_AT_CALLERS: [Symptom; 10] = [
 pub const FOLLOWS_AT_CALLEES: [Symptom; 3] = [S::TrafficLow, S::CpuLow, S::JointlyUnusual];
 
 /// Symptoms that a load surge also causes in these services, because it reaches them too.
-pub const SURGE_AT_CALLEES: [Symptom; 6] =
-    [S::TrafficHigh, S::CpuHigh, S::LatencyHigh, S::ConnectionsSaturated, S::ErrorRateHigh, S::JointlyUnusual];
+pub const SURGE_AT_CALLEES: [Symptom; 6] = [
+    S::TrafficHigh,
+    S::CpuHigh,
+    S::LatencyHigh,
+    S::ConnectionsSaturated,
+    S::ErrorRateHigh,
+    S::JointlyUnusual,
+];

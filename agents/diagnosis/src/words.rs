@@ -56,9 +56,18 @@ pub fn figures(anomaly: &Anomaly) -> String {
     if anomaly.detector == DetectorKind::Alert {
         return anomaly.series.clone();
     }
-    let whose = if anomaly.object.is_some() { anomaly.object.as_deref() } else { anomaly.pod.as_deref() };
+    let whose = if anomaly.object.is_some() {
+        anomaly.object.as_deref()
+    } else {
+        anomaly.pod.as_deref()
+    };
     let whose = whose.map(|w| format!(" of {w}")).unwrap_or_default();
-    format!("{}{whose} is {}, usually {}", anomaly.series, figure(anomaly.value), figure(anomaly.expected))
+    format!(
+        "{}{whose} is {}, usually {}",
+        anomaly.series,
+        figure(anomaly.value),
+        figure(anomaly.expected)
+    )
 }
 
 /// Formats a number with few digits: none after the point for integers and from 100

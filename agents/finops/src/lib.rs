@@ -9,5 +9,10 @@ use picket_core::ids::AgentKind;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
-    AgentProfile { kind: AgentKind::FinOps, findings: Some(waste::findings), monthly_saving_usd: price::monthly_saving_usd, patient: true }
+    AgentProfile {
+        kind: AgentKind::FinOps,
+        findings: Some(waste::findings),
+        monthly_saving_usd: price::monthly_saving_usd,
+        patient: true,
+    }
 }

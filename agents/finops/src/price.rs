@@ -15,11 +15,19 @@ const GIB: f64 = (1u64 << 30) as f64;
 pub fn monthly_saving_usd(action: &Action, now: &Readings) -> Option<f64> {
     let replicas = f64::from(now.replicas_desired?);
     let (cores, bytes) = (now.cpu_request_cores?, now.memory_request_bytes?);
-    let pods = |count: f64, cores: f64, bytes: f64| count * (cores * CORE_MONTH_USD + bytes / GIB * GIB_MONTH_USD);
+    let pods = |count: f64, cores: f64, bytes: f64| {
+        count * (cores * CORE_MONTH_USD + bytes / GIB * GIB_MONTH_USD)
+    };
     let after = match &action.remediation {
-        Remediation::SetResources { cpu_request_millicores, memory_bytes, .. } => {
-            pods(replicas, *cpu_request_millicores as f64 / 1000.0, *memory_bytes as f64)
-        }
+        Remediation::SetResources {
+            cpu_request_millicores,
+            memory_bytes,
+            ..
+        } => pods(
+            replicas,
+            *cpu_request_millicores as f64 / 1000.0,
+            *memory_bytes as f64,
+        ),
         Remediation::Scale { replicas, .. } => pods(f64::from(*replicas), cores, bytes),
         _ => return None,
     };
@@ -34,10 +42,23 @@ mod tests {
 
     #[test]
     fn scaling_to_zero_saves_all_requests() {
-        let now =
-            Readings { replicas_desired: Some(3), cpu_request_cores: Some(1.0), memory_request_bytes: Some(GIB), ..Readings::default() };
-        let action = Action { service: ServiceId::new("c", "n", "s"), remediation: Remediation::Scale { replicas: 0, from: 3 } };
-        assert_eq!(monthly_saving_usd(&action, &now), Some(3.0 * (CORE_MONTH_USD + GIB_MONTH_USD)));
+        let now = Readings {
+            replicas_desired: Some(3),
+            cpu_request_cores: Some(1.0),
+            memory_request_bytes: Some(GIB),
+            ..Readings::default()
+        };
+        let action = Action {
+            service: ServiceId::new("c", "n", "s"),
+            remediation: Remediation::Scale {
+                replicas: 0,
+                from: 3,
+            },
+        };
+        assert_eq!(
+            monthly_saving_usd(&action, &now),
+            Some(3.0 * (CORE_MONTH_USD + GIB_MONTH_USD))
+        );
         assert_eq!(monthly_saving_usd(&action, &Readings::default()), None);
     }
 }

@@ -1,4 +1,5 @@
-//! Finds idle services and resource requests far above actual usage. Missing measurements never count as evidence of waste.
+//! Finds idle services and resource requests far above actual usage. Missing measurements never
+//! count as evidence of waste.
 
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::ids::ServiceId;
@@ -18,19 +19,36 @@ const OVER_FACTOR: f64 = 2.5;
 const CORES_MIN: f64 = 0.1;
 
 /// Returns the waste found on one service.
-pub fn findings(detector: &mut Detector, service: &ServiceId, readings: &Readings, now: Timestamp) -> Vec<Anomaly> {
+pub fn findings(
+    detector: &mut Detector,
+    service: &ServiceId,
+    readings: &Readings,
+    now: Timestamp,
+) -> Vec<Anomaly> {
     // A service without pods wastes nothing. If the number of replicas is unknown, picket cannot
     // check that all pods were measured.
-    let Some(replicas) = readings.replicas_desired.filter(|replicas| *replicas > 0) else { return Vec::new() };
+    let Some(replicas) = readings.replicas_desired.filter(|replicas| *replicas > 0) else {
+        return Vec::new();
+    };
     let found = match detector.idleness(service, replicas) {
-        // The usage of a service without traffic does not show how much it needs. It is reported as idle or not at all.
+        // The usage of a service without traffic does not show how much it needs. It is reported as
+        // idle or not at all.
         Some(watched) if watched.quiet_ms >= DAY_MS => unused(service, &watched, now),
-        _ => detector.long_window_use(service).and_then(|summary| over_requested(service, &summary, replicas, now)),
+        _ => detector
+            .long_window_use(service)
+            .and_then(|summary| over_requested(service, &summary, replicas, now)),
     };
     found.into_iter().collect()
 }
 
-fn anomaly(service: &ServiceId, symptom: Symptom, series: &str, (value, expected): (f64, f64), since_ms: i64, now: Timestamp) -> Anomaly {
+fn anomaly(
+    service: &ServiceId,
+    symptom: Symptom,
+    series: &str,
+    (value, expected): (f64, f64),
+    since_ms: i64,
+    now: Timestamp,
+) -> Anomaly {
     Anomaly {
         service: service.clone(),
         pod: None,
@@ -51,21 +69,50 @@ fn anomaly(service: &ServiceId, symptom: Symptom, series: &str, (value, expected
 /// Reports a service once it has been idle for longer than ever before. The anomaly's figures show
 /// whether that is long enough for an action.
 fn unused(service: &ServiceId, watched: &Idleness, now: Timestamp) -> Option<Anomaly> {
-    let Idleness { quiet_ms, needed_ms, longest_pause_ms, is_measured } = *watched;
+    let Idleness {
+        quiet_ms,
+        needed_ms,
+        longest_pause_ms,
+        is_measured,
+    } = *watched;
     let days = |ms: i64| ms as f64 / DAY_MS as f64;
-    (is_measured && quiet_ms > longest_pause_ms)
-        .then(|| anomaly(service, Symptom::Idle, "days without a request", (days(quiet_ms), days(needed_ms)), quiet_ms, now))
+    (is_measured && quiet_ms > longest_pause_ms).then(|| {
+        anomaly(
+            service,
+            Symptom::Idle,
+            "days without a request",
+            (days(quiet_ms), days(needed_ms)),
+            quiet_ms,
+            now,
+        )
+    })
 }
 
-fn over_requested(service: &ServiceId, summary: &UseSummary, replicas: u32, now: Timestamp) -> Option<Anomaly> {
-    if summary.points < POINTS_MIN || summary.hours < HOURS_MIN || summary.pods < replicas as usize {
+fn over_requested(
+    service: &ServiceId,
+    summary: &UseSummary,
+    replicas: u32,
+    now: Timestamp,
+) -> Option<Anomaly> {
+    if summary.points < POINTS_MIN || summary.hours < HOURS_MIN || summary.pods < replicas as usize
+    {
         return None;
     }
     let (requested, used) = (summary.cpu_request_cores?, summary.cpu_p95_cores?);
     let (memory, memory_used) = (summary.memory_request_bytes?, summary.memory_max_bytes?);
-    let over = requested >= CORES_MIN && requested > used * OVER_FACTOR && memory > memory_used * 1.15;
+    let over =
+        requested >= CORES_MIN && requested > used * OVER_FACTOR && memory > memory_used * 1.15;
     let series = "container.cpu.usage against k8s.container.cpu_request";
-    over.then(|| anomaly(service, Symptom::OverRequested, series, (used, requested), summary.span_ms, now))
+    over.then(|| {
+        anomaly(
+            service,
+            Symptom::OverRequested,
+            series,
+            (used, requested),
+            summary.span_ms,
+            now,
+        )
+    })
 }
 
 #[cfg(test)]

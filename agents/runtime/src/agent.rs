@@ -15,7 +15,10 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::pages::has_open_page;
-use picket_core::ports::{Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortError, PortResult, SafetyPolicyEngine};
+use picket_core::ports::{
+    Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortError, PortResult,
+    SafetyPolicyEngine,
+};
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
 use picket_detection::IncidentEvent;
@@ -34,7 +37,8 @@ pub(crate) struct Round<'a> {
 }
 
 impl Round<'_> {
-    /// Returns the coordinator's time at which the metrics about an action's target were last complete.
+    /// Returns the coordinator's time at which the metrics about an action's target were last
+    /// complete.
     fn evidence_echo(self, action: &Action) -> Timestamp {
         let view = self.clusters.get(&action.service.cluster);
         let age_ms = view.map_or(0, |view| self.now.since_ms(view.seen_until(self.now)));
@@ -57,10 +61,18 @@ pub(crate) struct Agent<B, C, D, P, N> {
     nonce: u64,
 }
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier> Agent<B, C, D, P, N> {
-    /// Creates an agent. `nonce` keeps the ids of its proposals different from those before a restart.
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
+    Agent<B, C, D, P, N>
+{
+    /// Creates an agent. `nonce` keeps the ids of its proposals different from those before a
+    /// restart.
     #[must_use]
-    pub fn new(profile: AgentProfile, settings: AgentSettings, ports: AgentPorts<B, C, D, P, N>, nonce: u64) -> Self {
+    pub fn new(
+        profile: AgentProfile,
+        settings: AgentSettings,
+        ports: AgentPorts<B, C, D, P, N>,
+        nonce: u64,
+    ) -> Self {
         Self {
             profile,
             settings,
@@ -74,7 +86,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 
     /// Opens, updates or resolves the case of one of this agent's incidents.
-    pub(crate) async fn handle_event(&mut self, event: IncidentEvent, view: &ClusterView, now: Timestamp) -> PortResult<()> {
+    pub(crate) async fn handle_event(
+        &mut self,
+        event: IncidentEvent,
+        view: &ClusterView,
+        now: Timestamp,
+    ) -> PortResult<()> {
         // Further symptoms usually follow the first ones, and late metrics must have arrived.
         let missing_ms = event.incident().onset.since_ms(view.seen_until(now)).max(0);
         let diagnose_at = now.plus_ms(self.settings.settle_ms + missing_ms);
@@ -84,7 +101,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
         match event {
             IncidentEvent::Opened(incident) | IncidentEvent::Updated(incident) => {
-                let case = self.cases.entry(id.clone()).or_insert_with(|| Case::new(incident.clone(), diagnose_at, now));
+                let case = self
+                    .cases
+                    .entry(id.clone())
+                    .or_insert_with(|| Case::new(incident.clone(), diagnose_at, now));
                 case.incident = incident;
                 case.relapse(now, view.interval_ms());
             }
@@ -98,7 +118,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 
     /// Handles the changed ledger entries, and diagnoses the cases that are due.
-    pub(crate) async fn decide(&mut self, entries: &[LedgerEntry], round: Round<'_>) -> PortResult<()> {
+    pub(crate) async fn decide(
+        &mut self,
+        entries: &[LedgerEntry],
+        round: Round<'_>,
+    ) -> PortResult<()> {
         self.follow_ledger(entries, round).await?;
         for id in self.due(round.now) {
             self.work_on(&id, round).await?;
@@ -107,7 +131,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 
     async fn publish(&self, id: &IncidentId) -> PortResult<()> {
-        let Some(case) = self.cases.get(id) else { return Ok(()) };
+        let Some(case) = self.cases.get(id) else {
+            return Ok(());
+        };
         let record = IncidentRecord {
             incident: case.incident.clone(),
             diagnosis: case.diagnosis.clone(),
@@ -121,19 +147,38 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 
     pub(crate) fn due(&self, now: Timestamp) -> Vec<IncidentId> {
-        self.cases.iter().filter(|(_, case)| case.is_due(now)).map(|(id, _)| id.clone()).collect()
+        self.cases
+            .iter()
+            .filter(|(_, case)| case.is_due(now))
+            .map(|(id, _)| id.clone())
+            .collect()
     }
 
-    /// Removes cases ten minutes after they were resolved, so that a late outcome still finds its incident.
+    /// Removes cases ten minutes after they were resolved, so that a late outcome still finds its
+    /// incident.
     pub(crate) fn forget_old(&mut self, now: Timestamp) {
-        self.cases.retain(|_, case| case.is_open() || now.since_ms(case.incident.updated_at) < 600_000);
+        self.cases
+            .retain(|_, case| case.is_open() || now.since_ms(case.incident.updated_at) < 600_000);
     }
 
     async fn diagnose(&self, case: &Case, round: Round<'_>) -> PortResult<Option<Diagnosis>> {
         let now = round.now;
-        let Some(view) = round.clusters.get(&case.incident.service.cluster) else { return Ok(None) };
-        let reliability = round.status.phases.get(&self.profile.kind).map(|phase| phase.state.reliability.clone()).unwrap_or_default();
-        let context: DiagnosisContext = view.context(&case.incident, &self.acts, reliability, self.experience.all(), now);
+        let Some(view) = round.clusters.get(&case.incident.service.cluster) else {
+            return Ok(None);
+        };
+        let reliability = round
+            .status
+            .phases
+            .get(&self.profile.kind)
+            .map(|phase| phase.state.reliability.clone())
+            .unwrap_or_default();
+        let context: DiagnosisContext = view.context(
+            &case.incident,
+            &self.acts,
+            reliability,
+            self.experience.all(),
+            now,
+        );
         let started = (self.settings.stopwatch)();
         let mut diagnosis = self.ports.engine.diagnose(&case.incident, &context).await?;
         diagnosis.latency_ms = (self.settings.stopwatch)() - started;
@@ -143,15 +188,27 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
 
     async fn work_on(&mut self, id: &IncidentId, round: Round<'_>) -> PortResult<()> {
         let now = round.now;
-        let Some(case) = self.cases.get(id) else { return Ok(()) };
-        let Some(diagnosis) = self.diagnose(case, round).await? else { return Ok(()) };
+        let Some(case) = self.cases.get(id) else {
+            return Ok(());
+        };
+        let Some(diagnosis) = self.diagnose(case, round).await? else {
+            return Ok(());
+        };
         let denied = self.denied(&case.incident, &diagnosis);
-        let Some(case) = self.cases.get_mut(id) else { return Ok(()) };
+        let Some(case) = self.cases.get_mut(id) else {
+            return Ok(());
+        };
         case.next_at = now.plus_ms(self.settings.again_ms);
         // Each new diagnosis may find another cause and therefore another remedy.
         let step = denied.map_or_else(|| case.next_step(&diagnosis), NextStep::Abstain);
-        // Stale evidence does not replace an earlier diagnosis, which stays valid until the agent sees something new.
-        let is_stale = matches!(diagnosis.verdict, Verdict::Abstained { why: Abstention::Stale });
+        // Stale evidence does not replace an earlier diagnosis, which stays valid until the agent
+        // sees something new.
+        let is_stale = matches!(
+            diagnosis.verdict,
+            Verdict::Abstained {
+                why: Abstention::Stale
+            }
+        );
         if !is_stale || case.diagnosis.is_none() {
             case.diagnosis = Some(diagnosis);
         }
@@ -175,8 +232,19 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
 
     /// Returns the reason if a person has denied the remedy.
     fn denied(&self, incident: &Incident, diagnosis: &Diagnosis) -> Option<String> {
-        let Verdict::Cause { cause, action: Some(action), .. } = &diagnosis.verdict else { return None };
-        let denied = self.denials.is_denied_for(incident, *cause, action, |other| self.cases.contains_key(other));
+        let Verdict::Cause {
+            cause,
+            action: Some(action),
+            ..
+        } = &diagnosis.verdict
+        else {
+            return None;
+        };
+        let denied = self
+            .denials
+            .is_denied_for(incident, *cause, action, |other| {
+                self.cases.contains_key(other)
+            });
         denied.then(|| format!("a person has denied this remedy: {}", action.sentence()))
     }
 
@@ -186,19 +254,45 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             return None;
         }
         let cluster = &action.service.cluster;
-        if let Some(other_incident) = round.clusters.get(cluster).and_then(|view| view.other_incident(self.profile.kind)) {
-            return Some(format!("waits: {} has an open incident", other_incident.service));
+        if let Some(other_incident) = round
+            .clusters
+            .get(cluster)
+            .and_then(|view| view.other_incident(self.profile.kind))
+        {
+            return Some(format!(
+                "waits: {} has an open incident",
+                other_incident.service
+            ));
         }
-        let busy = self.cases.iter().find(|(other, case)| *other != id && &case.incident.service.cluster == cluster && case.is_in_flight());
+        let busy = self.cases.iter().find(|(other, case)| {
+            *other != id && &case.incident.service.cluster == cluster && case.is_in_flight()
+        });
         busy.map(|(_, case)| format!("waits for the action on {}", case.incident.service))
     }
 
-    async fn propose(&mut self, id: &IncidentId, action: Action, round: Round<'_>) -> PortResult<()> {
+    async fn propose(
+        &mut self,
+        id: &IncidentId,
+        action: Action,
+        round: Round<'_>,
+    ) -> PortResult<()> {
         let now = round.now;
-        let Some(case) = self.cases.get(id) else { return Ok(()) };
-        let Some(Diagnosis { verdict: Verdict::Cause { cause, .. }, confidence, sentence, .. }) = &case.diagnosis else { return Ok(()) };
+        let Some(case) = self.cases.get(id) else {
+            return Ok(());
+        };
+        let Some(Diagnosis {
+            verdict: Verdict::Cause { cause, .. },
+            confidence,
+            sentence,
+            ..
+        }) = &case.diagnosis
+        else {
+            return Ok(());
+        };
         let view = round.clusters.get(&action.service.cluster);
-        let saving = view.and_then(|v| v.readings(&action.service)).and_then(|r| (self.profile.monthly_saving_usd)(&action, r));
+        let saving = view
+            .and_then(|v| v.readings(&action.service))
+            .and_then(|r| (self.profile.monthly_saving_usd)(&action, r));
         let proposal = Proposal {
             id: format!("{id}-{}-{}", self.nonce, case.proposals + 1).into(),
             agent: self.profile.kind,
@@ -214,13 +308,27 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             monthly_saving_usd: saving,
             sentence: sentence.clone(),
         };
-        let early = view.and_then(ClusterView::facts).map(|facts| self.ports.policy.check(&proposal, facts, now)).unwrap_or_default();
+        let early = view
+            .and_then(ClusterView::facts)
+            .map(|facts| self.ports.policy.check(&proposal, facts, now))
+            .unwrap_or_default();
         if !early.is_empty() {
             return self.handle_denial(id, &early, "policy", now);
         }
         let request_id = format!("propose-{}", proposal.id);
-        let answer = self.ports.coordinator.submit(request_id.into(), Command::Propose { proposal: Box::new(proposal) }).await?;
-        let Some(case) = self.cases.get_mut(id) else { return Ok(()) };
+        let answer = self
+            .ports
+            .coordinator
+            .submit(
+                request_id.into(),
+                Command::Propose {
+                    proposal: Box::new(proposal),
+                },
+            )
+            .await?;
+        let Some(case) = self.cases.get_mut(id) else {
+            return Ok(());
+        };
         match answer {
             Answer::Decided { entry, decision } => {
                 case.proposals += 1;
@@ -229,20 +337,34 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 case.entry = Some(entry);
                 case.decision = Some(decision.as_str().to_owned());
                 match decision {
-                    Decision::Denied { violations } => return self.handle_denial(id, &violations, "coordinator", now),
+                    Decision::Denied { violations } => {
+                        return self.handle_denial(id, &violations, "coordinator", now);
+                    }
                     Decision::Shadowed => case.give_up(),
-                    Decision::AwaitingApproval | Decision::Queued { .. } | Decision::Permitted { .. } => case.wait(),
+                    Decision::AwaitingApproval
+                    | Decision::Queued { .. }
+                    | Decision::Permitted { .. } => case.wait(),
                 }
             }
-            Answer::Refused { violations } => return self.handle_denial(id, &violations, "coordinator", now),
+            Answer::Refused { violations } => {
+                return self.handle_denial(id, &violations, "coordinator", now);
+            }
             other => tracing::error!(?other, "unexpected response to a proposal"),
         }
         Ok(())
     }
 
     /// Processes a denial. The agent retries if the reason is temporary, and gives up otherwise.
-    fn handle_denial(&mut self, id: &IncidentId, violations: &[Violation], by: &str, now: Timestamp) -> PortResult<()> {
-        let Some(case) = self.cases.get_mut(id) else { return Ok(()) };
+    fn handle_denial(
+        &mut self,
+        id: &IncidentId,
+        violations: &[Violation],
+        by: &str,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        let Some(case) = self.cases.get_mut(id) else {
+            return Ok(());
+        };
         let reasons: Vec<_> = violations.iter().map(|v| v.reason.as_str()).collect();
         case.decision = Some(format!("denied by {by}: {}", reasons.join("; ")));
         let passing = violations.iter().all(|v| {
@@ -260,7 +382,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                     | L::UnknownService
                     | L::Cooldown
                     | L::ColdStart
-                    // The ledger reports this denial too, and the agent then looks for another remedy.
+                    // The ledger reports this denial too, and the agent then looks for another
+                    // remedy.
                     | L::DeniedBefore
             )
         });
@@ -279,19 +402,33 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     async fn publish_and_page(&mut self, id: &IncidentId, now: Timestamp) -> PortResult<()> {
         let may_page = !self.settings.replay && !self.profile.patient;
         let page_after_ms = self.settings.page_after_ms;
-        let Some(case) = self.cases.get_mut(id) else { return Ok(()) };
+        let Some(case) = self.cases.get_mut(id) else {
+            return Ok(());
+        };
         let needs_person = may_page && case.needs_person(now, page_after_ms);
         if needs_person {
             case.needs_person_since.get_or_insert(now);
         }
         // Publish first, so that the dashboard shows the case even if the pager is unavailable.
         self.publish(id).await?;
-        let Some(case) = self.cases.get(id).filter(|case| needs_person && !case.paged) else { return Ok(()) };
+        let Some(case) = self
+            .cases
+            .get(id)
+            .filter(|case| needs_person && !case.paged)
+        else {
+            return Ok(());
+        };
         let text = case.page_text();
-        let (service, services) = (case.incident.service.clone(), case.incident.services.clone());
+        let (service, services) = (
+            case.incident.service.clone(),
+            case.incident.services.clone(),
+        );
         if !has_open_page(&self.ports.bus, &service.cluster, &services).await? {
             // Receivers treat pages with the same key as one page.
-            self.ports.notifier.notify(&format!("{id}|{service}"), &text).await?;
+            self.ports
+                .notifier
+                .notify(&format!("{id}|{service}"), &text)
+                .await?;
         }
         if let Some(case) = self.cases.get_mut(id) {
             case.paged = true;
@@ -307,7 +444,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 Remediation::Rollback { .. } => ChangeKind::PicketRollback,
                 _ => ChangeKind::Picket,
             };
-            self.acts.push(ChangeEvent { service: action.service.clone(), kind, at: now, what: action.sentence() });
+            self.acts.push(ChangeEvent {
+                service: action.service.clone(),
+                kind,
+                at: now,
+                what: action.sentence(),
+            });
         }
         self.acts.retain(|act| now.since_ms(act.at) < ACTS_KEPT_MS);
         entries.iter().for_each(|entry| self.denials.record(entry));
@@ -332,31 +474,58 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if let Some(case) = self.cases.get_mut(&id) {
             case.apply_entry(entry, now, attempts_max);
         }
-        if let Some(one) = self.cases.get(&id).and_then(|case| post_mortem(case, entry, now)) {
-            self.experience.write(&self.ports.bus, &entry.id, one).await?;
+        if let Some(one) = self
+            .cases
+            .get(&id)
+            .and_then(|case| post_mortem(case, entry, now))
+        {
+            self.experience
+                .write(&self.ports.bus, &entry.id, one)
+                .await?;
         }
         self.publish_and_page(&id, now).await
     }
 
-    /// Refreshes an approved entry if the symptoms of its incident last, and withdraws it if they are over.
+    /// Refreshes an approved entry if the symptoms of its incident last, and withdraws it if they
+    /// are over.
     ///
-    /// A new diagnosis does not decide this: it might prefer another remedy, or none for a while, and the person who approved this action
-    /// would not learn why it was not carried out.
+    /// A new diagnosis does not decide this: it might prefer another remedy, or none for a while,
+    /// and the person who approved this action would not learn why it was not carried out.
     async fn refresh(&mut self, entry: &LedgerEntry, round: Round<'_>) -> PortResult<()> {
         let action = entry.work.action();
         let command = match is_incident_open(&self.cases, &entry.proposal) {
             None => return Ok(()),
             Some(true) => {
                 let evidence_echo = round.evidence_echo(action);
-                Command::Refresh { entry: entry.id.clone(), digest: entry.digest.clone(), evidence_echo }
+                Command::Refresh {
+                    entry: entry.id.clone(),
+                    digest: entry.digest.clone(),
+                    evidence_echo,
+                }
             }
             Some(false) => {
-                let why = format!("the incident on {} is over: none of its symptoms is seen any more", action.service);
-                Command::Withdraw { entry: entry.id.clone(), actuator_epoch: 0, why }
+                let why = format!(
+                    "the incident on {} is over: none of its symptoms is seen any more",
+                    action.service
+                );
+                Command::Withdraw {
+                    entry: entry.id.clone(),
+                    actuator_epoch: 0,
+                    why,
+                }
             }
         };
-        match self.ports.coordinator.submit(format!("refresh-{}-{}", entry.id, round.status.now.0).into(), command).await {
-            // A coordinator group that still has a node of an earlier release refuses `Withdraw`. The approval then expires.
+        match self
+            .ports
+            .coordinator
+            .submit(
+                format!("refresh-{}-{}", entry.id, round.status.now.0).into(),
+                command,
+            )
+            .await
+        {
+            // A coordinator group that still has a node of an earlier release refuses `Withdraw`.
+            // The approval then expires.
             Ok(_) | Err(PortError::Refused { .. }) => Ok(()),
             Err(error) => Err(error),
         }

@@ -15,12 +15,13 @@ use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A symptom counts as a relapse if it is seen at least this many milliseconds, and this many report intervals, after the recovery. Earlier
-/// reports may still describe the time before it.
+/// A symptom counts as a relapse if it is seen at least this many milliseconds, and this many
+/// report intervals, after the recovery. Earlier reports may still describe the time before it.
 const RELAPSE_MS: i64 = 10_000;
 const RELAPSE_REPORTS: i64 = 2;
 
-/// An action that the cluster would refuse is proposed again after this time, because the obstacle, such as a rollout, may be gone.
+/// An action that the cluster would refuse is proposed again after this time, because the obstacle,
+/// such as a rollout, may be gone.
 const NOT_POSSIBLE_MS: i64 = 5 * 60_000;
 
 /// The current stage of the work.
@@ -57,18 +58,20 @@ pub struct Case {
     pub entry: Option<EntryId>,
     /// The number of proposals that the coordinator did not deny.
     pub attempts: u32,
-    /// The time since which a person must act; `None` while the agent can act, and after the end of the incident.
+    /// The time since which a person must act; `None` while the agent can act, and after the end of
+    /// the incident.
     pub needs_person_since: Option<Timestamp>,
     /// Whether a person was paged.
     pub paged: bool,
     pub(super) next_at: Timestamp,
     since: Timestamp,
     stage: Stage,
-    /// Whether the remedy is in its cooldown. The agent then pages a person without delay, because it cannot help for now.
+    /// Whether the remedy is in its cooldown. The agent then pages a person without delay, because
+    /// it cannot help for now.
     in_cooldown: bool,
     tried: BTreeSet<RemediationKind>,
-    /// The actions that the cluster would refuse, each with the reason and the time until which the agent does not propose it again. `None`
-    /// means never again: a person had approved the action.
+    /// The actions that the cluster would refuse, each with the reason and the time until which the
+    /// agent does not propose it again. `None` means never again: a person had approved the action.
     not_possible: BTreeMap<RemediationKind, (String, Option<Timestamp>)>,
     /// The last action that was graded as a recovery, with the time of its grade.
     recovered: Option<(Timestamp, RemediationKind)>,
@@ -97,7 +100,8 @@ impl Case {
         }
     }
 
-    /// Restarts the work when a resolved incident opens again. The case still knows which remedies were tried.
+    /// Restarts the work when a resolved incident opens again. The case still knows which remedies
+    /// were tried.
     pub(super) fn reopen(&mut self, next_at: Timestamp, now: Timestamp) {
         if self.has_ended() {
             (self.stage, self.next_at, self.since) = (Stage::Diagnose, next_at, now);
@@ -115,16 +119,20 @@ impl Case {
         self.incident.status == IncidentStatus::Open
     }
 
-    /// Reopens the case if its symptoms return after a recovery. `interval_ms` is the usual time between two reports of a service. The
-    /// action that seemed to help counts as tried.
+    /// Reopens the case if its symptoms return after a recovery. `interval_ms` is the usual time
+    /// between two reports of a service. The action that seemed to help counts as tried.
     pub(super) fn relapse(&mut self, now: Timestamp, interval_ms: i64) {
-        let Some((at, kind)) = self.recovered else { return };
+        let Some((at, kind)) = self.recovered else {
+            return;
+        };
         let echo_ms = RELAPSE_MS.max(RELAPSE_REPORTS * interval_ms);
-        let back =
-            self.incident.anomalies.iter().any(|a| !matches!(a.symptom, Symptom::TrafficHigh) && a.last_seen.since_ms(at) >= echo_ms);
+        let back = self.incident.anomalies.iter().any(|a| {
+            !matches!(a.symptom, Symptom::TrafficHigh) && a.last_seen.since_ms(at) >= echo_ms
+        });
         if self.has_ended() && back {
             self.tried.insert(kind);
-            (self.recovered, self.stage, self.next_at, self.since) = (None, Stage::Diagnose, now, now);
+            (self.recovered, self.stage, self.next_at, self.since) =
+                (None, Stage::Diagnose, now, now);
         }
     }
 
@@ -139,24 +147,44 @@ impl Case {
 
     /// Returns the number of services with an impact, at least one.
     pub(super) fn services_degraded(&self) -> u32 {
-        let hit: BTreeSet<_> = self.incident.anomalies.iter().filter(|a| has_impact(a.symptom)).map(|a| &a.service).collect();
+        let hit: BTreeSet<_> = self
+            .incident
+            .anomalies
+            .iter()
+            .filter(|a| has_impact(a.symptom))
+            .map(|a| &a.service)
+            .collect();
         u32::try_from(hit.len().max(1)).unwrap_or(u32::MAX)
     }
 
     pub(super) fn next_step(&self, diagnosis: &Diagnosis) -> NextStep {
         match &diagnosis.verdict {
-            Verdict::Abstained { why: Abstention::TooEarly { why } } => NextStep::Abstain(why.clone()),
+            Verdict::Abstained {
+                why: Abstention::TooEarly { why },
+            } => NextStep::Abstain(why.clone()),
             Verdict::Abstained { why } => NextStep::Abstain(format!("{why:?}")),
-            Verdict::Cause { action: None, cause, .. } => NextStep::Abstain(format!("{cause} has no remedy that can be sized here")),
+            Verdict::Cause {
+                action: None,
+                cause,
+                ..
+            } => NextStep::Abstain(format!("{cause} has no remedy that can be sized here")),
             Verdict::Cause { cause, .. } if cause.agent() != self.incident.agent => {
                 NextStep::Abstain(format!("{cause} is handled by the {} agent", cause.agent()))
             }
-            Verdict::Cause { action: Some(action), .. } if self.tried.contains(&action.kind()) => {
+            Verdict::Cause {
+                action: Some(action),
+                ..
+            } if self.tried.contains(&action.kind()) => {
                 NextStep::Exhausted(format!("{} was tried and did not help", action.kind()))
             }
-            Verdict::Cause { action: Some(action), .. } => match self.not_possible.get(&action.kind()) {
+            Verdict::Cause {
+                action: Some(action),
+                ..
+            } => match self.not_possible.get(&action.kind()) {
                 Some((why, None)) => NextStep::Exhausted(format!("not done: {why}")),
-                Some((why, Some(until))) if diagnosis.at < *until => NextStep::Abstain(format!("not done: {why}")),
+                Some((why, Some(until))) if diagnosis.at < *until => {
+                    NextStep::Abstain(format!("not done: {why}"))
+                }
                 _ => NextStep::Propose(action.clone()),
             },
         }
@@ -177,12 +205,20 @@ impl Case {
     /// Processes a change of this case's ledger entry.
     pub(super) fn apply_entry(&mut self, entry: &LedgerEntry, now: Timestamp, attempts_max: u32) {
         use EntryState as S;
-        let has_rule = |rule| entry.violations.iter().any(|violation| violation.rule == rule);
+        let has_rule = |rule| {
+            entry
+                .violations
+                .iter()
+                .any(|violation| violation.rule == rule)
+        };
         self.decision = Some(match (&entry.outcome, entry.helped()) {
             (Some(outcome), Some(true)) => format!("fixed: {}", outcome.why()),
             (Some(outcome), Some(false)) => format!("no effect: {}", outcome.why()),
             (Some(outcome), None) => format!("{:?}: {}", entry.state, outcome.why()),
-            (None, _) => entry.why_not_done().map_or_else(|| format!("{:?}", entry.state), |why| format!("not done: {why}")),
+            (None, _) => entry.why_not_done().map_or_else(
+                || format!("{:?}", entry.state),
+                |why| format!("not done: {why}"),
+            ),
         });
         match entry.state {
             S::Settled if entry.helped() == Some(true) => {
@@ -193,8 +229,8 @@ impl Case {
                 self.tried.insert(entry.work.action().kind());
                 self.retry(now, attempts_max);
             }
-            // The answer to the proposal already contained the denial. Only a proposal that was queued or shown to a person is denied
-            // later.
+            // The answer to the proposal already contained the denial. Only a proposal that was
+            // queued or shown to a person is denied later.
             S::Denied if self.stage != Stage::Waiting => {}
             S::Denied if is_denied(entry) => {
                 // The agent looks for another remedy before it pages a person.
@@ -202,63 +238,114 @@ impl Case {
                 self.retry(now, attempts_max);
             }
             S::Cancelled if has_rule(LimitRule::NotPossible) => {
-                let until = entry.approved_by.is_none().then(|| now.plus_ms(NOT_POSSIBLE_MS));
-                self.not_possible.insert(entry.work.action().kind(), (entry.why_not_done().unwrap_or_default(), until));
+                let until = entry
+                    .approved_by
+                    .is_none()
+                    .then(|| now.plus_ms(NOT_POSSIBLE_MS));
+                self.not_possible.insert(
+                    entry.work.action().kind(),
+                    (entry.why_not_done().unwrap_or_default(), until),
+                );
                 self.retry(now, attempts_max);
             }
             S::Cancelled if has_rule(LimitRule::NotNeeded) => self.retry(now, attempts_max),
             S::Failed | S::Expired | S::Denied => self.retry(now, attempts_max),
-            S::Cancelled | S::Inconclusive | S::Indeterminate | S::UndoFailed | S::Shadowed => self.stage = Stage::Done,
-            S::Queued | S::AwaitingApproval | S::Approved | S::Permitted | S::Claimed | S::Observing | S::Undoing => self.wait(),
+            S::Cancelled | S::Inconclusive | S::Indeterminate | S::UndoFailed | S::Shadowed => {
+                self.stage = Stage::Done
+            }
+            S::Queued
+            | S::AwaitingApproval
+            | S::Approved
+            | S::Permitted
+            | S::Claimed
+            | S::Observing
+            | S::Undoing => self.wait(),
         }
     }
 
     fn retry(&mut self, now: Timestamp, attempts_max: u32) {
-        self.stage = if self.attempts < attempts_max { Stage::Diagnose } else { Stage::Done };
+        self.stage = if self.attempts < attempts_max {
+            Stage::Diagnose
+        } else {
+            Stage::Done
+        };
         self.next_at = now;
     }
 
-    /// Returns whether a person must act, because the agent has no remedy left or has made no progress for too long.
+    /// Returns whether a person must act, because the agent has no remedy left or has made no
+    /// progress for too long.
     pub(super) fn needs_person(&self, now: Timestamp, page_after_ms: i64) -> bool {
         let stuck = match self.stage {
             Stage::Done => true,
             Stage::Diagnose if self.in_cooldown => true,
-            // Waiting for a self-healing fault or for a model's answer counts as progress, but only for a limited time.
-            Stage::Diagnose if self.waits_on_purpose() => now.since_ms(self.since) >= 2 * page_after_ms,
+            // Waiting for a self-healing fault or for a model's answer counts as progress, but only
+            // for a limited time.
+            Stage::Diagnose if self.waits_on_purpose() => {
+                now.since_ms(self.since) >= 2 * page_after_ms
+            }
             Stage::Diagnose => now.since_ms(self.since) >= page_after_ms,
             Stage::Waiting | Stage::Helped => false,
         };
         stuck && self.is_open() && !self.is_hint()
     }
 
-    /// Returns whether the symptoms are only hints without a known fault. They do not justify a page.
+    /// Returns whether the symptoms are only hints without a known fault. They do not justify a
+    /// page.
     fn is_hint(&self) -> bool {
-        let is_hint = |a: &Anomaly| a.symptom == Symptom::MetricUnusual || a.alert_level() == Some(Level::Info);
+        let is_hint = |a: &Anomaly| {
+            a.symptom == Symptom::MetricUnusual || a.alert_level() == Some(Level::Info)
+        };
         self.incident.anomalies.iter().all(is_hint) && !self.incident.anomalies.is_empty()
     }
 
     fn waits_on_purpose(&self) -> bool {
         let verdict = self.diagnosis.as_ref().map(|d| &d.verdict);
-        matches!(verdict, Some(Verdict::Abstained { why: Abstention::SelfHealing { .. } | Abstention::AwaitingOpinion }))
+        matches!(
+            verdict,
+            Some(Verdict::Abstained {
+                why: Abstention::SelfHealing { .. } | Abstention::AwaitingOpinion
+            })
+        )
     }
 
     pub(super) fn page_text(&self) -> String {
-        let sentence = self.diagnosis.as_ref().map_or("not diagnosed yet", |d| d.sentence.as_str());
-        format!("{} {}: {sentence} ({})", self.incident.severity, self.incident.service, self.decision.as_deref().unwrap_or("no decision"))
+        let sentence = self
+            .diagnosis
+            .as_ref()
+            .map_or("not diagnosed yet", |d| d.sentence.as_str());
+        format!(
+            "{} {}: {sentence} ({})",
+            self.incident.severity,
+            self.incident.service,
+            self.decision.as_deref().unwrap_or("no decision")
+        )
     }
 }
 
-/// Returns whether the incident of a proposal is still open; `None` if this agent does not know the incident.
-pub(super) fn is_incident_open(cases: &BTreeMap<IncidentId, Case>, proposal: &Proposal) -> Option<bool> {
+/// Returns whether the incident of a proposal is still open; `None` if this agent does not know the
+/// incident.
+pub(super) fn is_incident_open(
+    cases: &BTreeMap<IncidentId, Case>,
+    proposal: &Proposal,
+) -> Option<bool> {
     if let Some(own) = cases.get(&proposal.incident) {
         return Some(own.is_open());
     }
-    // After a restart, the agent gives the same incident another id, so the service and the symptoms identify it.
+    // After a restart, the agent gives the same incident another id, so the service and the
+    // symptoms identify it.
     let is_same = |case: &&Case| {
         let incident = &case.incident;
-        incident.service == proposal.action.service && incident.anomalies.iter().any(|a| proposal.symptoms.contains(&a.symptom))
+        incident.service == proposal.action.service
+            && incident
+                .anomalies
+                .iter()
+                .any(|a| proposal.symptoms.contains(&a.symptom))
     };
-    cases.values().filter(is_same).any(Case::is_open).then_some(true)
+    cases
+        .values()
+        .filter(is_same)
+        .any(Case::is_open)
+        .then_some(true)
 }
 
 #[cfg(test)]
@@ -309,7 +396,13 @@ mod tests {
     }
 
     fn proposal(incident: &str) -> Proposal {
-        let action = Action { service: ServiceId::new("east", "shop", "cart"), remediation: Remediation::Scale { replicas: 6, from: 3 } };
+        let action = Action {
+            service: ServiceId::new("east", "shop", "cart"),
+            remediation: Remediation::Scale {
+                replicas: 6,
+                from: 3,
+            },
+        };
         Proposal {
             id: "p".into(),
             agent: AgentKind::Sre,
@@ -333,16 +426,31 @@ mod tests {
         one.incident.anomalies = vec![anomaly(Symptom::LatencyHigh, 60)];
         let mut cases = BTreeMap::from([("i".into(), one)]);
         assert_eq!(is_incident_open(&cases, &proposal("i")), Some(true));
-        assert_eq!(is_incident_open(&cases, &proposal("before restart")), Some(true), "the same incident with a new id");
-        let other = Proposal { symptoms: vec![Symptom::DiskFilling], ..proposal("another") };
+        assert_eq!(
+            is_incident_open(&cases, &proposal("before restart")),
+            Some(true),
+            "the same incident with a new id"
+        );
+        let other = Proposal {
+            symptoms: vec![Symptom::DiskFilling],
+            ..proposal("another")
+        };
         assert_eq!(is_incident_open(&cases, &other), None);
-        cases.values_mut().for_each(|case| case.incident.status = IncidentStatus::Resolved);
+        cases
+            .values_mut()
+            .for_each(|case| case.incident.status = IncidentStatus::Resolved);
         assert_eq!(is_incident_open(&cases, &proposal("i")), Some(false));
-        assert_eq!(is_incident_open(&cases, &proposal("before restart")), None, "it may not have seen it yet");
+        assert_eq!(
+            is_incident_open(&cases, &proposal("before restart")),
+            None,
+            "it may not have seen it yet"
+        );
     }
 
     fn withdrawn(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
-        let work = Work::Do { action: proposal("i").action };
+        let work = Work::Do {
+            action: proposal("i").action,
+        };
         LedgerEntry {
             id: "act-1".into(),
             state: EntryState::Cancelled,
@@ -353,7 +461,11 @@ mod tests {
             proposal: proposal("i"),
             severity: Severity::Three,
             cost_pods: 0,
-            violations: vec![Violation::new(rule, None, "the HorizontalPodAutoscaler cart sets its replicas")],
+            violations: vec![Violation::new(
+                rule,
+                None,
+                "the HorizontalPodAutoscaler cart sets its replicas",
+            )],
             approved_by: approved_by.map(Into::into),
             first_approved_by: None,
             tokens: BTreeMap::new(),
@@ -383,11 +495,32 @@ mod tests {
         };
         let why = "not done: the HorizontalPodAutoscaler cart sets its replicas".to_owned();
         let mut case = case();
-        case.apply_entry(&withdrawn(LimitRule::NotPossible, None), Timestamp(1_000), 4);
-        assert_eq!((case.decision.clone(), case.next_step(&found(2_000))), (Some(why.clone()), NextStep::Abstain(why.clone())));
-        assert!(matches!(case.next_step(&found(1_000 + NOT_POSSIBLE_MS)), NextStep::Propose(_)), "a rollout may be over by then");
-        case.apply_entry(&withdrawn(LimitRule::NotPossible, Some("human:kim")), Timestamp(1_000), 4);
-        assert_eq!(case.next_step(&found(1_000 + NOT_POSSIBLE_MS)), NextStep::Exhausted(why), "approval is not requested twice");
+        case.apply_entry(
+            &withdrawn(LimitRule::NotPossible, None),
+            Timestamp(1_000),
+            4,
+        );
+        assert_eq!(
+            (case.decision.clone(), case.next_step(&found(2_000))),
+            (Some(why.clone()), NextStep::Abstain(why.clone()))
+        );
+        assert!(
+            matches!(
+                case.next_step(&found(1_000 + NOT_POSSIBLE_MS)),
+                NextStep::Propose(_)
+            ),
+            "a rollout may be over by then"
+        );
+        case.apply_entry(
+            &withdrawn(LimitRule::NotPossible, Some("human:kim")),
+            Timestamp(1_000),
+            4,
+        );
+        assert_eq!(
+            case.next_step(&found(1_000 + NOT_POSSIBLE_MS)),
+            NextStep::Exhausted(why),
+            "approval is not requested twice"
+        );
     }
 
     fn abstained(why: Abstention) -> Diagnosis {
@@ -421,13 +554,20 @@ mod tests {
 
     #[test]
     fn info_alerts_do_not_page() {
-        let alert = |level: Level| Anomaly { detector: DetectorKind::Alert, score: level.score(), ..anomaly(Symptom::CpuHigh, 0) };
+        let alert = |level: Level| Anomaly {
+            detector: DetectorKind::Alert,
+            score: level.score(),
+            ..anomaly(Symptom::CpuHigh, 0)
+        };
         let mut case = case();
         case.give_up();
         case.incident.anomalies = vec![alert(Level::Info)];
         assert!(!case.needs_person(Timestamp(600_000), 30_000));
         case.incident.anomalies.push(alert(Level::Warning));
-        assert!(case.needs_person(Timestamp(600_000), 30_000), "a warning also fires");
+        assert!(
+            case.needs_person(Timestamp(600_000), 30_000),
+            "a warning also fires"
+        );
     }
 
     #[test]
@@ -438,13 +578,22 @@ mod tests {
         case.recovered = Some((Timestamp(100_000), RemediationKind::RolloutRestart));
         case.incident.anomalies = vec![anomaly(95)];
         case.relapse(Timestamp(105_000), 5_000);
-        assert!(!case.is_due(Timestamp(105_000)), "the symptom predates the recovery");
+        assert!(
+            !case.is_due(Timestamp(105_000)),
+            "the symptom predates the recovery"
+        );
         case.incident.anomalies = vec![anomaly(120)];
         case.relapse(Timestamp(120_000), 60_000);
-        assert!(!case.is_due(Timestamp(120_000)), "its callers have not reported twice yet");
+        assert!(
+            !case.is_due(Timestamp(120_000)),
+            "its callers have not reported twice yet"
+        );
         case.relapse(Timestamp(120_000), 5_000);
         assert!(case.is_due(Timestamp(120_000)));
-        assert!(case.tried.contains(&RemediationKind::RolloutRestart), "what seemed to help did not");
+        assert!(
+            case.tried.contains(&RemediationKind::RolloutRestart),
+            "what seemed to help did not"
+        );
     }
 
     #[test]
@@ -453,13 +602,21 @@ mod tests {
         case.mark_cooldown();
         assert!(case.needs_person(Timestamp(1_000), 30_000));
         case.wait();
-        assert!(!case.needs_person(Timestamp(40_000), 30_000), "it was allowed after all");
+        assert!(
+            !case.needs_person(Timestamp(40_000), 30_000),
+            "it was allowed after all"
+        );
     }
 
     #[test]
     fn abstains_while_it_is_too_early() {
-        let watched = abstained(Abstention::TooEarly { why: "watched for 3 of 14 days".into() });
-        assert_eq!(case().next_step(&watched), NextStep::Abstain("watched for 3 of 14 days".into()));
+        let watched = abstained(Abstention::TooEarly {
+            why: "watched for 3 of 14 days".into(),
+        });
+        assert_eq!(
+            case().next_step(&watched),
+            NextStep::Abstain("watched for 3 of 14 days".into())
+        );
     }
 
     #[test]
@@ -467,7 +624,9 @@ mod tests {
         let mut case = case();
         case.diagnosis = Some(abstained(Abstention::UnknownCause));
         assert!(case.needs_person(Timestamp(30_000), 30_000));
-        case.diagnosis = Some(abstained(Abstention::SelfHealing { why: "it ebbs".into() }));
+        case.diagnosis = Some(abstained(Abstention::SelfHealing {
+            why: "it ebbs".into(),
+        }));
         assert!(!case.needs_person(Timestamp(30_000), 30_000));
         assert!(case.needs_person(Timestamp(60_000), 30_000));
     }

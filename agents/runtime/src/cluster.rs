@@ -15,13 +15,16 @@ use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_detection::intake::{BacklogTicker, Intake};
-use picket_detection::{CorrelationSettings, Correlator, Detector, IncidentEvent, UnattributedSignals};
+use picket_detection::{
+    CorrelationSettings, Correlator, Detector, IncidentEvent, UnattributedSignals,
+};
 use std::sync::Arc;
 
 /// An agent proposes nothing while its newest telemetry is older than this.
 const LIVE_LAG_MS: i64 = 20_000;
 
-/// Changes count as possible causes if they happened at most this many milliseconds, or this many report intervals, before an incident.
+/// Changes count as possible causes if they happened at most this many milliseconds, or this many
+/// report intervals, before an incident.
 const CHANGES_BEFORE_MS: i64 = 10 * 60_000;
 const CHANGES_BEFORE_REPORTS: i64 = 3;
 
@@ -29,7 +32,8 @@ pub(super) struct ClusterView {
     cluster: ClusterName,
     intake: Intake,
     detector: Detector,
-    /// One per agent, so that hundreds of findings about waste leave room for the incidents of the other agents.
+    /// One per agent, so that hundreds of findings about waste leave room for the incidents of the
+    /// other agents.
     correlators: Vec<(AgentProfile, Correlator)>,
     graph: Arc<ServiceGraph>,
     facts_cache: FactsCache,
@@ -50,8 +54,15 @@ struct Tick {
 }
 
 impl ClusterView {
-    pub(super) fn new(cluster: &ClusterName, profiles: &[AgentProfile], settings: &AgentSettings) -> Self {
-        let kinds: Vec<_> = profiles.iter().map(|profile| profile.kind.as_str()).collect();
+    pub(super) fn new(
+        cluster: &ClusterName,
+        profiles: &[AgentProfile],
+        settings: &AgentSettings,
+    ) -> Self {
+        let kinds: Vec<_> = profiles
+            .iter()
+            .map(|profile| profile.kind.as_str())
+            .collect();
         let name = format!("agent-{}-{}", kinds.join("-"), settings.name);
         let correlators = profiles.iter().map(|profile| {
             let settings = CorrelationSettings {
@@ -76,7 +87,8 @@ impl ClusterView {
         }
     }
 
-    /// Returns true once every lasting problem has a new incident after a restart, until [`Self::take_over`] is called.
+    /// Returns true once every lasting problem has a new incident after a restart, until
+    /// [`Self::take_over`] is called.
     pub(super) fn is_ready_to_take_over(&mut self, now: Timestamp) -> bool {
         let seen_after_ms = SEEN_AFTER_MS.max(SEEN_AFTER_REPORTS * self.interval_ms());
         !self.took_over && now.since_ms(*self.live_since.get_or_insert(now)) >= seen_after_ms
@@ -92,15 +104,24 @@ impl ClusterView {
         self.took_over = true;
     }
 
-    /// Returns whether the telemetry is current: the newest signal is not older than the usual report interval explains.
+    /// Returns whether the telemetry is current: the newest signal is not older than the usual
+    /// report interval explains.
     pub(super) fn is_live(&self, now: Timestamp) -> bool {
-        self.intake.is_live(now, LIVE_LAG_MS.max(self.detector.interval_ms().saturating_mul(5) / 2))
+        self.intake.is_live(
+            now,
+            LIVE_LAG_MS.max(self.detector.interval_ms().saturating_mul(5) / 2),
+        )
     }
 
     /// Returns an open incident with an impact that belongs to another agent.
     pub(super) fn other_incident(&self, kind: AgentKind) -> Option<&Incident> {
-        let (_, correlator) = self.correlators.iter().find(|(profile, _)| profile.kind == kind)?;
-        correlator.open().find(|i| i.agent != kind && i.anomalies.iter().any(|a| has_impact(a.symptom)))
+        let (_, correlator) = self
+            .correlators
+            .iter()
+            .find(|(profile, _)| profile.kind == kind)?;
+        correlator
+            .open()
+            .find(|i| i.agent != kind && i.anomalies.iter().any(|a| has_impact(a.symptom)))
     }
 
     pub(super) fn facts(&self) -> Option<&ClusterFacts> {
@@ -111,15 +132,22 @@ impl ClusterView {
         self.facts_cache.readings.get(service)
     }
 
-    /// Reads the observer's latest graph, names and facts. Unreadable values are skipped, and the earlier ones stay valid.
+    /// Reads the observer's latest graph, names and facts. Unreadable values are skipped, and the
+    /// earlier ones stay valid.
     pub(super) async fn refresh<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
-        for value in bus.latest(&topics::graph(&self.cluster), self.graph_revision).await? {
+        for value in bus
+            .latest(&topics::graph(&self.cluster), self.graph_revision)
+            .await?
+        {
             self.graph_revision = value.revision;
             if let Ok(snapshot) = serde_json::from_slice::<GraphSnapshot>(&value.value) {
                 self.graph = Arc::new(ServiceGraph::from_snapshot(&snapshot));
             }
         }
-        for value in bus.latest(&topics::workload_names(&self.cluster), self.names_revision).await? {
+        for value in bus
+            .latest(&topics::workload_names(&self.cluster), self.names_revision)
+            .await?
+        {
             self.names_revision = value.revision;
             if let Ok(names) = serde_json::from_slice(&value.value) {
                 self.detector.register_workload(names);
@@ -134,11 +162,20 @@ impl ClusterView {
     }
 
     /// Reads telemetry, and updates the baselines and the correlation when they are due.
-    pub(super) async fn detect<B: Bus>(&mut self, bus: &B, settings: &AgentSettings, now: Timestamp) -> PortResult<Vec<IncidentEvent>> {
-        let mut backlog = (!self.is_live(now)).then(|| BacklogTicker::new(self.last_tick.map(|tick| tick.at), settings.tick_ms, now));
+    pub(super) async fn detect<B: Bus>(
+        &mut self,
+        bus: &B,
+        settings: &AgentSettings,
+        now: Timestamp,
+    ) -> PortResult<Vec<IncidentEvent>> {
+        let mut backlog = (!self.is_live(now))
+            .then(|| BacklogTicker::new(self.last_tick.map(|tick| tick.at), settings.tick_ms, now));
         let detector = &mut self.detector;
         let take = |signal: &Signal| {
-            if let Some(at) = backlog.as_mut().and_then(|backlog| backlog.advance(signal.at())) {
+            if let Some(at) = backlog
+                .as_mut()
+                .and_then(|backlog| backlog.advance(signal.at()))
+            {
                 detector.tick(at);
             }
             detector.observe(signal);
@@ -147,28 +184,54 @@ impl ClusterView {
         if let Some(at) = backlog.and_then(|backlog| backlog.last_tick()) {
             self.last_tick = Some(Tick { at, newest: at });
         }
-        let Some(newest) = self.intake.newest() else { return Ok(Vec::new()) };
-        // While old telemetry is read, the time of the telemetry counts instead of the current time.
-        let data_now = if self.is_live(now) { now } else { newest.min(now) };
-        if self.last_tick.is_some_and(|last| !is_due(last, Tick { at: data_now, newest }, signals == 0, settings.tick_ms)) {
+        let Some(newest) = self.intake.newest() else {
+            return Ok(Vec::new());
+        };
+        // While old telemetry is read, the time of the telemetry counts instead of the current
+        // time.
+        let data_now = if self.is_live(now) {
+            now
+        } else {
+            newest.min(now)
+        };
+        if self.last_tick.is_some_and(|last| {
+            !is_due(
+                last,
+                Tick {
+                    at: data_now,
+                    newest,
+                },
+                signals == 0,
+                settings.tick_ms,
+            )
+        }) {
             return Ok(Vec::new());
         }
-        self.last_tick = Some(Tick { at: data_now, newest });
+        self.last_tick = Some(Tick {
+            at: data_now,
+            newest,
+        });
         Ok(self.tick(settings, data_now))
     }
 
     fn tick(&mut self, settings: &AgentSettings, now: Timestamp) -> Vec<IncidentEvent> {
         let deviations = self.detector.tick(now);
         let seen = self.detector.seen_until(now);
-        let changes = self.detector.changes(seen.plus_ms(-settings.correlation.dedup_window_ms));
-        let (interval_ms, monitored) = (self.detector.interval_ms(), self.detector.monitored_services(now));
+        let changes = self
+            .detector
+            .changes(seen.plus_ms(-settings.correlation.dedup_window_ms));
+        let (interval_ms, monitored) = (
+            self.detector.interval_ms(),
+            self.detector.monitored_services(now),
+        );
         let mut events = Vec::new();
         for (profile, correlator) in &mut self.correlators {
             let mut anomalies = deviations.clone();
             if let Some(findings) = profile.findings {
                 let services: Vec<_> = self.detector.services().cloned().collect();
                 for service in services {
-                    let readings = merged_readings(&self.detector, &self.facts_cache, &service, now);
+                    let readings =
+                        merged_readings(&self.detector, &self.facts_cache, &service, now);
                     anomalies.extend(findings(&mut self.detector, &service, &readings, seen));
                 }
             }
@@ -176,11 +239,21 @@ impl ClusterView {
             correlator.set_reporting_interval(interval_ms);
             correlator.set_monitored_services(monitored.clone());
             let before = correlator.suppressed();
-            events.extend(correlator.ingest(&anomalies, &self.graph, self.facts_cache.facts.as_deref(), seen, now));
+            events.extend(correlator.ingest(
+                &anomalies,
+                &self.graph,
+                self.facts_cache.facts.as_deref(),
+                seen,
+                now,
+            ));
             let more = correlator.suppressed() - before;
             if more > 0 {
                 let (cluster, open) = (self.cluster.as_str(), correlator.open().count());
-                tracing::warn!(cluster, open, "incident storm: {more} more problems were merged into open incidents");
+                tracing::warn!(
+                    cluster,
+                    open,
+                    "incident storm: {more} more problems were merged into open incidents"
+                );
             }
         }
         events
@@ -191,7 +264,8 @@ impl ClusterView {
         self.detector.seen_until(now)
     }
 
-    /// Returns the context of an incident at the time up to which the metrics are complete. Later events may be missing from the metrics.
+    /// Returns the context of an incident at the time up to which the metrics are complete. Later
+    /// events may be missing from the metrics.
     pub(super) fn context(
         &self,
         incident: &Incident,
@@ -201,17 +275,34 @@ impl ClusterView {
         now: Timestamp,
     ) -> DiagnosisContext {
         let mut services = incident.services.clone();
-        services.extend(incident.subgraph.iter().flat_map(|(a, b)| [a.clone(), b.clone()]));
+        services.extend(
+            incident
+                .subgraph
+                .iter()
+                .flat_map(|(a, b)| [a.clone(), b.clone()]),
+        );
         services.sort_unstable();
         services.dedup();
         let before_ms = CHANGES_BEFORE_MS.max(CHANGES_BEFORE_REPORTS * self.interval_ms());
         let mut changes = self.detector.changes(incident.onset.plus_ms(-before_ms));
-        changes.extend(own.iter().filter(|c| c.service.cluster == self.cluster).cloned());
+        changes.extend(
+            own.iter()
+                .filter(|c| c.service.cluster == self.cluster)
+                .cloned(),
+        );
         DiagnosisContext {
             graph: self.graph.clone(),
             facts: self.facts_cache.facts.clone(),
             changes,
-            readings: services.into_iter().map(|s| (s.clone(), merged_readings(&self.detector, &self.facts_cache, &s, now))).collect(),
+            readings: services
+                .into_iter()
+                .map(|s| {
+                    (
+                        s.clone(),
+                        merged_readings(&self.detector, &self.facts_cache, &s, now),
+                    )
+                })
+                .collect(),
             now: self.seen_until(now),
             reliability,
             post_mortems,
@@ -220,9 +311,16 @@ impl ClusterView {
 }
 
 /// Returns the readings from telemetry, completed with values from the cluster's API.
-fn merged_readings(detector: &Detector, facts_cache: &FactsCache, service: &ServiceId, now: Timestamp) -> Readings {
+fn merged_readings(
+    detector: &Detector,
+    facts_cache: &FactsCache,
+    service: &ServiceId,
+    now: Timestamp,
+) -> Readings {
     let seen = detector.readings(service, now);
-    let Some(known) = facts_cache.readings.get(service) else { return seen };
+    let Some(known) = facts_cache.readings.get(service) else {
+        return seen;
+    };
     Readings {
         memory_limit_bytes: known.memory_limit_bytes.or(seen.memory_limit_bytes),
         cpu_request_cores: known.cpu_request_cores.or(seen.cpu_request_cores),
@@ -231,18 +329,33 @@ fn merged_readings(detector: &Detector, facts_cache: &FactsCache, service: &Serv
         replicas_before_zero: known.replicas_before_zero,
         revision: known.revision.or(seen.revision),
         autoscaler: known.autoscaler.clone(),
-        // Telemetry contains the container that reported last, which does not identify the main one among several.
-        container: known.container.clone().or_else(|| seen.container.clone().filter(|_| known.containers.is_empty())),
+        // Telemetry contains the container that reported last, which does not identify the main one
+        // among several.
+        container: known.container.clone().or_else(|| {
+            seen.container
+                .clone()
+                .filter(|_| known.containers.is_empty())
+        }),
         containers: known.containers.clone(),
         ..seen
     }
 }
 
-/// Returns whether the next tick is due. Senders report at a fixed interval, so ticks follow their reports. An independent timer would see new data half an interval later on average.
+/// Returns whether the next tick is due. Senders report at a fixed interval, so ticks follow their
+/// reports. An independent timer would see new data half an interval later on average.
 fn is_due(last: Tick, now: Tick, all_in: bool, tick_ms: i64) -> bool {
     let since_ms = now.at.since_ms(last.at);
     let reported = now.newest.since_ms(last.newest) >= tick_ms;
-    if reported && all_in { 10 * since_ms >= 8 * tick_ms } else { since_ms >= if reported { tick_ms } else { tick_ms + tick_ms / 2 } }
+    if reported && all_in {
+        10 * since_ms >= 8 * tick_ms
+    } else {
+        since_ms
+            >= if reported {
+                tick_ms
+            } else {
+                tick_ms + tick_ms / 2
+            }
+    }
 }
 
 #[cfg(test)]
@@ -256,13 +369,35 @@ mod tests {
 
     #[test]
     fn ticks_as_soon_as_report_arrives() {
-        let last = Tick { at: Timestamp(10_600), newest: Timestamp(10_000) };
-        let due = |at: i64, newest: i64, all_in: bool| is_due(last, Tick { at: Timestamp(at), newest: Timestamp(newest) }, all_in, 5_000);
+        let last = Tick {
+            at: Timestamp(10_600),
+            newest: Timestamp(10_000),
+        };
+        let due = |at: i64, newest: i64, all_in: bool| {
+            is_due(
+                last,
+                Tick {
+                    at: Timestamp(at),
+                    newest: Timestamp(newest),
+                },
+                all_in,
+                5_000,
+            )
+        };
         assert!(!due(15_300, 15_000, false), "it is still coming in");
         assert!(due(15_300, 15_000, true));
-        assert!(!due(12_000, 15_000, true), "two simultaneous reports cause only one tick");
-        assert!(due(15_600, 15_000, false), "continuous telemetry still causes ticks");
-        assert!(!due(16_000, 10_000, true) && due(18_100, 10_000, true), "without a report, the tick is only delayed");
+        assert!(
+            !due(12_000, 15_000, true),
+            "two simultaneous reports cause only one tick"
+        );
+        assert!(
+            due(15_600, 15_000, false),
+            "continuous telemetry still causes ticks"
+        );
+        assert!(
+            !due(16_000, 10_000, true) && due(18_100, 10_000, true),
+            "without a report, the tick is only delayed"
+        );
     }
 
     fn settings(cluster: &ClusterName) -> AgentSettings {
@@ -286,13 +421,29 @@ mod tests {
         let cluster = ClusterName::from("east");
         let settings = settings(&cluster);
         let mut view = ClusterView::new(&cluster, &[], &settings);
-        let (bus, workload) = (InMemoryBus::default(), ServiceId::new("east", "shop", "accounts"));
-        let sent = Resource { service: ServiceId::new("east", "shop", "account-service"), ..Resource::default() };
+        let (bus, workload) = (
+            InMemoryBus::default(),
+            ServiceId::new("east", "shop", "accounts"),
+        );
+        let sent = Resource {
+            service: ServiceId::new("east", "shop", "account-service"),
+            ..Resource::default()
+        };
         assert_eq!(view.detector.resolve(&sent), Ok(sent.service.clone()));
-        let mut names = WorkloadNames { workload: workload.clone(), ..WorkloadNames::default() };
+        let mut names = WorkloadNames {
+            workload: workload.clone(),
+            ..WorkloadNames::default()
+        };
         names.aliases.insert("account-service".to_owned());
-        bus.put(&topics::names_of(&workload), serde_json::to_vec(&names).unwrap()).await.unwrap();
-        bus.put(&topics::names_of(&sent.service), b"no names".to_vec()).await.unwrap();
+        bus.put(
+            &topics::names_of(&workload),
+            serde_json::to_vec(&names).unwrap(),
+        )
+        .await
+        .unwrap();
+        bus.put(&topics::names_of(&sent.service), b"no names".to_vec())
+            .await
+            .unwrap();
         view.refresh(&bus).await.unwrap();
         assert_eq!(view.detector.resolve(&sent), Ok(workload));
     }
@@ -303,22 +454,54 @@ mod tests {
         let settings = settings(&cluster);
         let start = Timestamp(1_797_988_380_000);
         let workload = ServiceId::new("east", "shop", "cart");
-        let resource = Resource { service: workload.clone(), pod: Some("cart-1".to_owned()), ..Resource::default() };
+        let resource = Resource {
+            service: workload.clone(),
+            pod: Some("cart-1".to_owned()),
+            ..Resource::default()
+        };
         for interval in 0..60_i64 {
             let at = start.plus_ms(interval * 30_000);
             let point = |name: &str, value| {
                 let (unit, value) = ("By".to_owned(), MetricValue::Gauge { value });
                 let attributes = Default::default();
-                Signal::Metric(MetricPoint { resource: resource.clone(), name: name.to_owned(), unit, attributes, at, value })
+                Signal::Metric(MetricPoint {
+                    resource: resource.clone(),
+                    name: name.to_owned(),
+                    unit,
+                    attributes,
+                    at,
+                    value,
+                })
             };
-            let signals = vec![point("container.memory.working_set", 50.0), point("k8s.container.memory_limit", 100.0)];
-            let batch =
-                SignalBatch { cluster: cluster.clone(), namespace: "shop".into(), kind: SignalKind::Metrics, replay: false, signals };
-            bus.publish(&batch, &Digest::of(&interval.to_be_bytes())).await.unwrap();
+            let signals = vec![
+                point("container.memory.working_set", 50.0),
+                point("k8s.container.memory_limit", 100.0),
+            ];
+            let batch = SignalBatch {
+                cluster: cluster.clone(),
+                namespace: "shop".into(),
+                kind: SignalKind::Metrics,
+                replay: false,
+                signals,
+            };
+            bus.publish(&batch, &Digest::of(&interval.to_be_bytes()))
+                .await
+                .unwrap();
         }
         let mut view = ClusterView::new(&cluster, &[], &settings);
-        view.detect(&bus, &settings, start.plus_ms(60 * 30_000)).await.unwrap();
-        let memory = view.detector.series_of(&workload).into_iter().find(|series| series.name.contains("memory")).unwrap();
-        assert!(memory.points.len() >= 58 && memory.sigma.is_some(), "{} points", memory.points.len());
+        view.detect(&bus, &settings, start.plus_ms(60 * 30_000))
+            .await
+            .unwrap();
+        let memory = view
+            .detector
+            .series_of(&workload)
+            .into_iter()
+            .find(|series| series.name.contains("memory"))
+            .unwrap();
+        assert!(
+            memory.points.len() >= 58 && memory.sigma.is_some(),
+            "{} points",
+            memory.points.len()
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Tracks the actions that operators have denied. The coordinator would refuse them anyway, but this lets the agent try another remedy instead.
+//! Tracks the actions that operators have denied. The coordinator would refuse them anyway, but
+//! this lets the agent try another remedy instead.
 
 use picket_core::action::{Action, RemediationKind};
 use picket_core::cause::Cause;
@@ -52,12 +53,23 @@ impl Denials {
 
     /// Returns whether an operator denied this kind of action for this incident.
     ///
-    /// Incidents get new ids when the agent restarts. A denial for an id that is not `known` therefore also applies if the incident has the same cause and began before the denial.
-    pub(super) fn is_denied_for(&self, incident: &Incident, cause: Cause, action: &Action, known: impl Fn(&IncidentId) -> bool) -> bool {
-        self.0.iter().filter(|d| d.service == action.service && d.kind == action.kind()).any(|d| {
-            let is_older_name = || !known(&d.incident) && d.cause == cause && incident.onset <= d.at;
-            d.incident == incident.id || is_older_name()
-        })
+    /// Incidents get new ids when the agent restarts. A denial for an id that is not `known`
+    /// therefore also applies if the incident has the same cause and began before the denial.
+    pub(super) fn is_denied_for(
+        &self,
+        incident: &Incident,
+        cause: Cause,
+        action: &Action,
+        known: impl Fn(&IncidentId) -> bool,
+    ) -> bool {
+        self.0
+            .iter()
+            .filter(|d| d.service == action.service && d.kind == action.kind())
+            .any(|d| {
+                let is_older_name =
+                    || !known(&d.incident) && d.cause == cause && incident.onset <= d.at;
+                d.incident == incident.id || is_older_name()
+            })
     }
 }
 
@@ -90,16 +102,43 @@ mod tests {
     fn denial_survives_change_of_incident_id() {
         let service = ServiceId::new("east", "shop", "cart");
         let (kind, cause) = (RemediationKind::RolloutRestart, Cause::StuckProcess);
-        let denial = Denial { incident: "first".into(), service: service.clone(), kind, cause, at: Timestamp(100) };
+        let denial = Denial {
+            incident: "first".into(),
+            service: service.clone(),
+            kind,
+            cause,
+            at: Timestamp(100),
+        };
         let denials = Denials([denial].into());
-        let restart = Action { service: service.clone(), remediation: Remediation::RolloutRestart };
-        let applies =
-            |incident, cause, known: &[&str]| denials.is_denied_for(&incident, cause, &restart, |id| known.contains(&id.as_str()));
-        assert!(applies(incident("first", 150), Cause::MemoryLeak, &["first"]), "the incident itself, whatever is found to be its cause");
-        assert!(!applies(incident("second", 50), cause, &["first", "second"]), "another incident of the same time");
-        assert!(applies(incident("second", 50), cause, &["second"]), "the same incident after a restart");
-        assert!(!applies(incident("second", 150), cause, &["second"]), "an incident that began after the denial");
-        let quarantine = Action { service, remediation: Remediation::Quarantine };
+        let restart = Action {
+            service: service.clone(),
+            remediation: Remediation::RolloutRestart,
+        };
+        let applies = |incident, cause, known: &[&str]| {
+            denials.is_denied_for(&incident, cause, &restart, |id| {
+                known.contains(&id.as_str())
+            })
+        };
+        assert!(
+            applies(incident("first", 150), Cause::MemoryLeak, &["first"]),
+            "the incident itself, whatever is found to be its cause"
+        );
+        assert!(
+            !applies(incident("second", 50), cause, &["first", "second"]),
+            "another incident of the same time"
+        );
+        assert!(
+            applies(incident("second", 50), cause, &["second"]),
+            "the same incident after a restart"
+        );
+        assert!(
+            !applies(incident("second", 150), cause, &["second"]),
+            "an incident that began after the denial"
+        );
+        let quarantine = Action {
+            service,
+            remediation: Remediation::Quarantine,
+        };
         assert!(!denials.is_denied_for(&incident("first", 50), cause, &quarantine, |_| true));
     }
 }

@@ -1,4 +1,5 @@
-//! Checks the limits in the agent, so that it learns early why an action is not allowed. The coordinator decides.
+//! Checks the limits in the agent, so that it learns early why an action is not allowed. The
+//! coordinator decides.
 
 use picket_core::facts::ClusterFacts;
 use picket_core::limits::{self, LimitRule, LimitRules, Reserved, RolloutCost, Violation};
@@ -6,7 +7,8 @@ use picket_core::ports::SafetyPolicyEngine;
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
 
-/// Checks the hard limits against the facts that the agent knows, without reservations of other actions.
+/// Checks the hard limits against the facts that the agent knows, without reservations of other
+/// actions.
 #[derive(Clone, Debug, Default)]
 pub struct EarlyPolicy {
     pub rules: LimitRules,
@@ -16,16 +18,36 @@ impl SafetyPolicyEngine for EarlyPolicy {
     fn check(&self, proposal: &Proposal, facts: &ClusterFacts, _now: Timestamp) -> Vec<Violation> {
         let action = &proposal.action;
         if let Some(kind) = action.service.kind() {
-            let why = format!("{} is a {kind}, and Picket changes only Deployments", action.service);
+            let why = format!(
+                "{} is a {kind}, and Picket changes only Deployments",
+                action.service
+            );
             return vec![Violation::new(LimitRule::NotAllowed, None, why)];
         }
-        let mut broken: Vec<_> = limits::check_confidence(&self.rules, action.kind(), proposal.confidence).into_iter().collect();
-        broken.extend(limits::check_target(&self.rules, facts, action, RolloutCost::Strategy));
+        let mut broken: Vec<_> =
+            limits::check_confidence(&self.rules, action.kind(), proposal.confidence)
+                .into_iter()
+                .collect();
+        broken.extend(limits::check_target(
+            &self.rules,
+            facts,
+            action,
+            RolloutCost::Strategy,
+        ));
         if let Some(service) = facts.services.get(&action.service) {
             let cost = limits::cost_pods(RolloutCost::Strategy, action, service);
-            broken.extend(limits::check_budget(&self.rules, facts, action, cost, &Reserved::default()));
+            broken.extend(limits::check_budget(
+                &self.rules,
+                facts,
+                action,
+                cost,
+                &Reserved::default(),
+            ));
         }
-        broken.into_iter().map(Violation::with_setting_name).collect()
+        broken
+            .into_iter()
+            .map(Violation::with_setting_name)
+            .collect()
     }
 }
 
@@ -40,8 +62,18 @@ mod tests {
 
     fn asked(service: ServiceId) -> Vec<LimitRule> {
         let deployment = ServiceId::new("east", "shop", "cart");
-        let known = ServiceFacts { ready: 30, total: 30, desired: 30, tier: 2, protected: true, ..ServiceFacts::default() };
-        let facts = ClusterFacts { services: [(deployment, known)].into(), ..ClusterFacts::default() };
+        let known = ServiceFacts {
+            ready: 30,
+            total: 30,
+            desired: 30,
+            tier: 2,
+            protected: true,
+            ..ServiceFacts::default()
+        };
+        let facts = ClusterFacts {
+            services: [(deployment, known)].into(),
+            ..ClusterFacts::default()
+        };
         let proposal = Proposal {
             id: "p".into(),
             agent: AgentKind::Sre,
@@ -51,22 +83,43 @@ mod tests {
             confidence: 0.95,
             services_degraded: 1,
             symptoms: vec![],
-            action: Action { service, remediation: Remediation::Scale { replicas: 31, from: 30 } },
+            action: Action {
+                service,
+                remediation: Remediation::Scale {
+                    replicas: 31,
+                    from: 30,
+                },
+            },
             evidence_echo: Timestamp(0),
             replay: false,
             monthly_saving_usd: None,
             sentence: String::new(),
         };
-        EarlyPolicy::default().check(&proposal, &facts, Timestamp(0)).into_iter().map(|v| v.rule).collect()
+        EarlyPolicy::default()
+            .check(&proposal, &facts, Timestamp(0))
+            .into_iter()
+            .map(|v| v.rule)
+            .collect()
     }
 
     #[test]
     fn rejects_protected_service() {
-        assert_eq!(asked(ServiceId::new("east", "shop", "cart")), [LimitRule::Protected]);
+        assert_eq!(
+            asked(ServiceId::new("east", "shop", "cart")),
+            [LimitRule::Protected]
+        );
     }
 
     #[test]
     fn rejects_other_kind_with_same_name() {
-        assert_eq!(asked(ServiceId::of_workload("east", "shop", "StatefulSet", "cart")), [LimitRule::NotAllowed]);
+        assert_eq!(
+            asked(ServiceId::of_workload(
+                "east",
+                "shop",
+                "StatefulSet",
+                "cart"
+            )),
+            [LimitRule::NotAllowed]
+        );
     }
 }

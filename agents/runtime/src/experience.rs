@@ -1,4 +1,5 @@
-//! Stores the results of graded actions on the bus, so that all agents share them and they survive restarts.
+//! Stores the results of graded actions on the bus, so that all agents share them and they survive
+//! restarts.
 
 use super::case::Case;
 use picket_core::coordination::LedgerEntry;
@@ -42,7 +43,11 @@ impl Experience {
             }
         }
         while self.by_topic.len() > REMEMBERED_MAX {
-            let oldest = self.by_topic.iter().min_by_key(|(_, one)| one.at).map(|(topic, _)| topic.clone());
+            let oldest = self
+                .by_topic
+                .iter()
+                .min_by_key(|(_, one)| one.at)
+                .map(|(topic, _)| topic.clone());
             oldest.map(|topic| self.by_topic.remove(&topic));
         }
         self.all = Arc::new(self.by_topic.values().cloned().collect());
@@ -50,13 +55,22 @@ impl Experience {
     }
 
     /// Publishes a post-mortem, at most once per entry.
-    pub(super) async fn write<B: Bus>(&mut self, bus: &B, entry: &EntryId, one: PostMortem) -> PortResult<()> {
+    pub(super) async fn write<B: Bus>(
+        &mut self,
+        bus: &B,
+        entry: &EntryId,
+        one: PostMortem,
+    ) -> PortResult<()> {
         if self.written.contains(entry) {
             return Ok(());
         }
         let topic = PostMortem::topic(&one.service, one.cause, one.remedy);
         let one = one.after(self.by_topic.get(&topic));
-        bus.put(&topic, serde_json::to_vec(&one).expect("boundary types are plain data")).await?;
+        bus.put(
+            &topic,
+            serde_json::to_vec(&one).expect("boundary types are plain data"),
+        )
+        .await?;
         // Update the cache now, because another action may end before the next refresh.
         self.by_topic.insert(topic, one);
         if self.written.len() >= REMEMBERED_MAX {
@@ -69,8 +83,13 @@ impl Experience {
 
 /// Returns the post-mortem of a finished action, or `None` without a conclusive grade.
 pub(super) fn post_mortem(case: &Case, entry: &LedgerEntry, now: Timestamp) -> Option<PostMortem> {
-    let Work::Do { action } = &entry.work else { return None };
-    let outcome = entry.outcome.as_ref().filter(|_| matches!(entry.state, EntryState::Settled | EntryState::RolledBack))?;
+    let Work::Do { action } = &entry.work else {
+        return None;
+    };
+    let outcome = entry
+        .outcome
+        .as_ref()
+        .filter(|_| matches!(entry.state, EntryState::Settled | EntryState::RolledBack))?;
     let recovered = match outcome {
         Outcome::Recovered { .. } => true,
         Outcome::NoEffect { .. } | Outcome::Regressed { .. } => false,
@@ -116,17 +135,31 @@ mod tests {
         let bus = InMemoryBus::default();
         let mut first = Experience::default();
         for (entry, at) in [("e-1", 1), ("e-1", 1), ("e-2", 2)] {
-            first.write(&bus, &entry.into(), one(at, false)).await.unwrap();
+            first
+                .write(&bus, &entry.into(), one(at, false))
+                .await
+                .unwrap();
             first.refresh(&bus).await.unwrap();
         }
-        bus.put("post_mortem.0", b"not to be read".to_vec()).await.unwrap();
+        bus.put("post_mortem.0", b"not to be read".to_vec())
+            .await
+            .unwrap();
         let mut later = Experience::default();
         later.refresh(&bus).await.unwrap();
         let known = later.all();
         assert_eq!(known.len(), 1, "one service, cause and remedy");
-        assert_eq!((known[0].times, known[0].failures_in_a_row, known[0].at), (2, 2, Timestamp(2)));
-        later.write(&bus, &"e-3".into(), one(3, true)).await.unwrap();
+        assert_eq!(
+            (known[0].times, known[0].failures_in_a_row, known[0].at),
+            (2, 2, Timestamp(2))
+        );
+        later
+            .write(&bus, &"e-3".into(), one(3, true))
+            .await
+            .unwrap();
         first.refresh(&bus).await.unwrap();
-        assert_eq!((first.all()[0].times, first.all()[0].failures_in_a_row), (3, 0));
+        assert_eq!(
+            (first.all()[0].times, first.all()[0].failures_in_a_row),
+            (3, 0)
+        );
     }
 }

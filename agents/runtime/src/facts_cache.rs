@@ -22,7 +22,10 @@ pub(super) struct FactsCache {
 impl FactsCache {
     /// Applies new values from the bus. If a value is invalid, the previous one is kept.
     pub async fn refresh<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
-        for value in bus.latest(&topics::services(cluster), self.services_revision).await? {
+        for value in bus
+            .latest(&topics::services(cluster), self.services_revision)
+            .await?
+        {
             self.services_revision = value.revision;
             if let Ok(service) = serde_json::from_slice(&value.value) {
                 self.take(service);
@@ -32,7 +35,9 @@ impl FactsCache {
         for value in bus.latest(&topic, self.facts_revision).await? {
             self.facts_revision = value.revision;
             // The prefix also matches clusters whose names start with this one's.
-            let published = Some(&value.value).filter(|_| value.topic == topic).and_then(|value| serde_json::from_slice(value).ok());
+            let published = Some(&value.value)
+                .filter(|_| value.topic == topic)
+                .and_then(|value| serde_json::from_slice(value).ok());
             if let Some(published) = published {
                 self.read(published);
             }
@@ -62,8 +67,14 @@ impl FactsCache {
             (self.facts, self.readings) = (Some(Arc::new(published.facts)), published.readings);
             return;
         }
-        let known = self.facts.take().map_or_else(|| std::mem::take(&mut self.early), |facts| Arc::unwrap_or_clone(facts).services);
-        self.facts = Some(Arc::new(ClusterFacts { services: known, ..published.facts }));
+        let known = self.facts.take().map_or_else(
+            || std::mem::take(&mut self.early),
+            |facts| Arc::unwrap_or_clone(facts).services,
+        );
+        self.facts = Some(Arc::new(ClusterFacts {
+            services: known,
+            ..published.facts
+        }));
     }
 }
 
@@ -72,9 +83,21 @@ mod tests {
     use super::*;
 
     fn reading(seq: u64, services: &[&str], services_apart: bool) -> PublishedFacts {
-        let services = services.iter().map(|name| (id(name), ServiceFacts::default())).collect();
-        let facts = ClusterFacts { cluster: "east".into(), seq, services, ..ClusterFacts::default() };
-        PublishedFacts { facts, readings: BTreeMap::new(), services_apart }
+        let services = services
+            .iter()
+            .map(|name| (id(name), ServiceFacts::default()))
+            .collect();
+        let facts = ClusterFacts {
+            cluster: "east".into(),
+            seq,
+            services,
+            ..ClusterFacts::default()
+        };
+        PublishedFacts {
+            facts,
+            readings: BTreeMap::new(),
+            services_apart,
+        }
     }
 
     fn id(name: &str) -> ServiceId {
@@ -82,7 +105,11 @@ mod tests {
     }
 
     fn update(name: &str, is_there: bool) -> PublishedService {
-        PublishedService { service: id(name), facts: is_there.then(ServiceFacts::default), readings: Readings::default() }
+        PublishedService {
+            service: id(name),
+            facts: is_there.then(ServiceFacts::default),
+            readings: Readings::default(),
+        }
     }
 
     #[test]
@@ -95,7 +122,10 @@ mod tests {
         known.take(update("pay", false));
         known.read(reading(2, &[], true));
         let facts = known.facts.unwrap();
-        assert_eq!((facts.seq, facts.services.keys().collect::<Vec<_>>()), (2, vec![&id("cart")]));
+        assert_eq!(
+            (facts.seq, facts.services.keys().collect::<Vec<_>>()),
+            (2, vec![&id("cart")])
+        );
     }
 
     #[test]

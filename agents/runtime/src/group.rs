@@ -6,7 +6,9 @@ use crate::left_open::resolve_left_open;
 use crate::{AgentPorts, AgentProfile, AgentSettings, Case};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{ClusterName, IncidentId};
-use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine};
+use picket_core::ports::{
+    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
+};
 use picket_core::time::Timestamp;
 use picket_detection::UnattributedSignals;
 use std::collections::BTreeMap;
@@ -14,7 +16,8 @@ use std::collections::BTreeMap;
 /// The number of ended entries to read if the coordinator no longer has all changes.
 const ENDED_ENTRIES_MAX: usize = 100;
 
-/// The agents of one process. They read telemetry and the ledger once, through the ports of the first agent. Each proposes under its own identity.
+/// The agents of one process. They read telemetry and the ledger once, through the ports of the
+/// first agent. Each proposes under its own identity.
 pub struct AgentGroup<B, C, D, P, N> {
     settings: AgentSettings,
     clusters: BTreeMap<ClusterName, ClusterView>,
@@ -22,18 +25,36 @@ pub struct AgentGroup<B, C, D, P, N> {
     ledger_revision: u64,
 }
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier> AgentGroup<B, C, D, P, N> {
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
+    AgentGroup<B, C, D, P, N>
+{
     /// `nonce` keeps the ids of proposals different from those before a restart.
     ///
     /// # Panics
     /// Panics if there is no member.
     #[must_use]
-    pub fn new(members: impl IntoIterator<Item = (AgentProfile, AgentPorts<B, C, D, P, N>)>, settings: AgentSettings, nonce: u64) -> Self {
-        let agents: Vec<_> = members.into_iter().map(|(profile, ports)| Agent::new(profile, settings.clone(), ports, nonce)).collect();
+    pub fn new(
+        members: impl IntoIterator<Item = (AgentProfile, AgentPorts<B, C, D, P, N>)>,
+        settings: AgentSettings,
+        nonce: u64,
+    ) -> Self {
+        let agents: Vec<_> = members
+            .into_iter()
+            .map(|(profile, ports)| Agent::new(profile, settings.clone(), ports, nonce))
+            .collect();
         assert!(!agents.is_empty(), "a group needs an agent");
         let profiles: Vec<_> = agents.iter().map(|agent| agent.profile.clone()).collect();
-        let clusters = settings.clusters.iter().map(|name| (name.clone(), ClusterView::new(name, &profiles, &settings))).collect();
-        Self { settings, clusters, agents, ledger_revision: 0 }
+        let clusters = settings
+            .clusters
+            .iter()
+            .map(|name| (name.clone(), ClusterView::new(name, &profiles, &settings)))
+            .collect();
+        Self {
+            settings,
+            clusters,
+            agents,
+            ledger_revision: 0,
+        }
     }
 
     pub fn cases(&self) -> impl Iterator<Item = (&IncidentId, &Case)> {
@@ -42,18 +63,27 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
 
     /// Returns the telemetry that belongs to no workload, by cluster, sender and reason.
     pub fn unattributed(&self) -> impl Iterator<Item = (&ClusterName, UnattributedSignals)> {
-        self.clusters.iter().flat_map(|(cluster, view)| view.unattributed().map(move |signals| (cluster, signals)))
+        self.clusters
+            .iter()
+            .flat_map(|(cluster, view)| view.unattributed().map(move |signals| (cluster, signals)))
     }
 
     /// Reads the ledger and the telemetry, and lets each agent diagnose and propose.
     ///
     /// # Errors
-    /// Returns the first error of a port. One agent's error does not stop the others. The caller can call this again.
+    /// Returns the first error of a port. One agent's error does not stop the others. The caller
+    /// can call this again.
     pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
         let (entries, revision) = self.changed_entries().await?;
-        let has_work = !entries.is_empty() || self.agents.iter().any(|agent| !agent.due(now).is_empty());
-        // The status has the phases and the coordinator's time. It is read before any evidence, so the evidence can only be younger than it claims [M9].
-        let status = if has_work { Some(self.agents[0].ports.coordinator.status().await?) } else { None };
+        let has_work =
+            !entries.is_empty() || self.agents.iter().any(|agent| !agent.due(now).is_empty());
+        // The status has the phases and the coordinator's time. It is read before any evidence, so
+        // the evidence can only be younger than it claims [M9].
+        let status = if has_work {
+            Some(self.agents[0].ports.coordinator.status().await?)
+        } else {
+            None
+        };
         self.detect(now).await?;
         if has_work {
             for agent in &mut self.agents {
@@ -64,7 +94,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut result = Ok(());
         for agent in &mut self.agents {
             if let Some(status) = &status {
-                let round = Round { clusters: &self.clusters, status, now };
+                let round = Round {
+                    clusters: &self.clusters,
+                    status,
+                    now,
+                };
                 result = result.and(agent.decide(&entries, round).await);
             }
             agent.forget_old(now);
@@ -79,7 +113,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let entries = if page.compacted {
             coordinator.entries(ENDED_ENTRIES_MAX).await?
         } else {
-            page.changes.into_iter().map(|change| change.entry).collect()
+            page.changes
+                .into_iter()
+                .map(|change| change.entry)
+                .collect()
         };
         Ok((entries, page.revision))
     }
@@ -96,14 +133,25 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             let mut result = Ok(());
             for event in events {
                 let kind = event.incident().agent;
-                if let Some(agent) = self.agents.iter_mut().find(|agent| agent.profile.kind == kind) {
+                if let Some(agent) = self
+                    .agents
+                    .iter_mut()
+                    .find(|agent| agent.profile.kind == kind)
+                {
                     result = result.and(agent.handle_event(event, view, now).await);
                 }
             }
             result?;
             if !self.settings.replay && view.is_ready_to_take_over(now) {
                 for agent in &self.agents {
-                    resolve_left_open(&agent.ports.bus, agent.profile.kind, cluster, &agent.cases, now).await?;
+                    resolve_left_open(
+                        &agent.ports.bus,
+                        agent.profile.kind,
+                        cluster,
+                        &agent.cases,
+                        now,
+                    )
+                    .await?;
                 }
                 view.take_over();
             }

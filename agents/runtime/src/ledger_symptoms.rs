@@ -1,4 +1,5 @@
-//! Filters the symptoms in a proposal. During a rolling upgrade, all coordinator nodes apply the same log, and an older node stops if it cannot parse a symptom.
+//! Filters the symptoms in a proposal. During a rolling upgrade, all coordinator nodes apply the
+//! same log, and an older node stops if it cannot parse a symptom.
 
 use picket_core::anomaly::Symptom;
 
@@ -17,7 +18,16 @@ mod tests {
 
     #[test]
     fn newer_symptoms_stay_out_of_the_coordinators_log() {
-        let all = vec![Symptom::LatencyHigh, Symptom::MetricUnusual, Symptom::AlertFiring, Symptom::NodeUnavailable, Symptom::AlertsSilent];
-        assert_eq!(backward_compatible(all), [Symptom::LatencyHigh, Symptom::MetricUnusual]);
+        let all = vec![
+            Symptom::LatencyHigh,
+            Symptom::MetricUnusual,
+            Symptom::AlertFiring,
+            Symptom::NodeUnavailable,
+            Symptom::AlertsSilent,
+        ];
+        assert_eq!(
+            backward_compatible(all),
+            [Symptom::LatencyHigh, Symptom::MetricUnusual]
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Resolves incidents that were left open before this agent restarted. No other component would resolve them.
+//! Resolves incidents that were left open before this agent restarted. No other component would
+//! resolve them.
 
 use super::case::Case;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId};
@@ -22,15 +23,26 @@ pub(super) async fn resolve_left_open<B: Bus>(
     now: Timestamp,
 ) -> PortResult<()> {
     for value in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await? {
-        let Ok(mut record) = serde_json::from_slice::<IncidentRecord>(&value.value) else { continue };
+        let Ok(mut record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
+            continue;
+        };
         let is_from_api = record.is_from_api();
         let incident = &mut record.incident;
-        let is_ours = !is_from_api && incident.agent == kind && incident.service.cluster == *cluster;
+        let is_ours =
+            !is_from_api && incident.agent == kind && incident.service.cluster == *cluster;
         if !is_ours || incident.status != IncidentStatus::Open || known.contains_key(&incident.id) {
             continue;
         }
-        (incident.status, incident.updated_at, record.needs_person_since) = (IncidentStatus::Resolved, now, None);
-        bus.put(&value.topic, serde_json::to_vec(&record).expect("boundary types are plain data")).await?;
+        (
+            incident.status,
+            incident.updated_at,
+            record.needs_person_since,
+        ) = (IncidentStatus::Resolved, now, None);
+        bus.put(
+            &value.topic,
+            serde_json::to_vec(&record).expect("boundary types are plain data"),
+        )
+        .await?;
     }
     Ok(())
 }
@@ -65,8 +77,13 @@ mod tests {
     async fn resolves_incidents_from_before_restart() {
         let bus = InMemoryBus::default();
         let (mine, other) = (AgentKind::Sre, AgentKind::SecOps);
-        let all =
-            [("old", mine, "east"), ("known", mine, "east"), ("theirs", other, "east"), ("there", mine, "west"), ("api-1", mine, "east")];
+        let all = [
+            ("old", mine, "east"),
+            ("known", mine, "east"),
+            ("theirs", other, "east"),
+            ("there", mine, "west"),
+            ("api-1", mine, "east"),
+        ];
         for (id, agent, cluster) in all {
             let incident = incident(id, agent, cluster);
             let record = IncidentRecord {
@@ -77,15 +94,32 @@ mod tests {
                 needs_person_since: Some(Timestamp(5)),
                 was_there_before: false,
             };
-            bus.put(&IncidentRecord::topic(&id.into()), serde_json::to_vec(&record).unwrap()).await.unwrap();
+            bus.put(
+                &IncidentRecord::topic(&id.into()),
+                serde_json::to_vec(&record).unwrap(),
+            )
+            .await
+            .unwrap();
         }
-        let known = BTreeMap::from([("known".into(), Case::new(incident("known", mine, "east"), Timestamp(0), Timestamp(0)))]);
-        resolve_left_open(&bus, mine, &"east".into(), &known, Timestamp(9)).await.unwrap();
+        let known = BTreeMap::from([(
+            "known".into(),
+            Case::new(incident("known", mine, "east"), Timestamp(0), Timestamp(0)),
+        )]);
+        resolve_left_open(&bus, mine, &"east".into(), &known, Timestamp(9))
+            .await
+            .unwrap();
         let mut needing = Vec::new();
         for value in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await.unwrap() {
             let record: IncidentRecord = serde_json::from_slice(&value.value).unwrap();
-            assert_eq!(record.needs_person_since.is_some(), record.incident.status == IncidentStatus::Open);
-            needing.extend(record.needs_person_since.map(|_| record.incident.id.to_string()));
+            assert_eq!(
+                record.needs_person_since.is_some(),
+                record.incident.status == IncidentStatus::Open
+            );
+            needing.extend(
+                record
+                    .needs_person_since
+                    .map(|_| record.incident.id.to_string()),
+            );
         }
         needing.sort();
         assert_eq!(needing, ["api-1", "known", "theirs", "there"]);

@@ -1,6 +1,7 @@
 //! Turns telemetry into proposals. The coordinator does not trust agents and makes all decisions.
 //!
-//! Architecture invariant: this crate reads no clock and never waits. The caller passes the time to [`AgentGroup::step`].
+//! Architecture invariant: this crate reads no clock and never waits. The caller passes the time to
+//! [`AgentGroup::step`].
 
 mod agent;
 mod case;

@@ -15,8 +15,8 @@ pub struct AgentProfile {
     pub findings: Option<FindAnomalies>,
     /// Returns the saving of an action in US dollars per month.
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
-    /// Whether the agent's findings can wait. Such an agent carries out one action at a time, only in clusters without other open
-    /// incidents, and never pages a person.
+    /// Whether the agent's findings can wait. Such an agent carries out one action at a time, only
+    /// in clusters without other open incidents, and never pages a person.
     pub patient: bool,
 }
 
@@ -27,11 +27,13 @@ pub struct AgentSettings {
     pub name: String,
     /// The clusters that the agent watches.
     pub clusters: Vec<ClusterName>,
-    /// Reads `replay.>` instead of live telemetry. All actions are then limited to the phase Observe.
+    /// Reads `replay.>` instead of live telemetry. All actions are then limited to the phase
+    /// Observe.
     pub replay: bool,
     /// Event time between two updates of the baselines.
     pub tick_ms: i64,
-    /// The time between an incident's opening and its first diagnosis, because further symptoms usually follow the first ones.
+    /// The time between an incident's opening and its first diagnosis, because further symptoms
+    /// usually follow the first ones.
     pub settle_ms: i64,
     /// The time between two diagnoses of one incident.
     pub again_ms: i64,
@@ -60,5 +62,6 @@ pub struct AgentPorts<B, C, D, P, N> {
     pub notifier: N,
 }
 
-/// Returns findings that need a long window instead of a deviation, such as waste. Called once per service and tick.
+/// Returns findings that need a long window instead of a deviation, such as waste. Called once per
+/// service and tick.
 pub type FindAnomalies = fn(&mut Detector, &ServiceId, &Readings, Timestamp) -> Vec<Anomaly>;

@@ -6,5 +6,10 @@ use picket_core::ids::AgentKind;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
-    AgentProfile { kind: AgentKind::SecOps, findings: None, monthly_saving_usd: |_, _| None, patient: false }
+    AgentProfile {
+        kind: AgentKind::SecOps,
+        findings: None,
+        monthly_saving_usd: |_, _| None,
+        patient: false,
+    }
 }

@@ -18,6 +18,14 @@ impl CoordinatorClient {
     /// `Refused` if the caller is not a person, `Unavailable` or `Timeout` if
     /// no node sends a backup.
     pub async fn backup(&self) -> PortResult<Vec<u8>> {
-        self.call_for_bytes(&Call::Read { path: "/v1/backup", query: &[], server_waits_ms: BACKUP_MS }, BACKUP_MAX_BYTES).await
+        self.call_for_bytes(
+            &Call::Read {
+                path: "/v1/backup",
+                query: &[],
+                server_waits_ms: BACKUP_MS,
+            },
+            BACKUP_MAX_BYTES,
+        )
+        .await
     }
 }

@@ -8,7 +8,9 @@ use crate::once::SingleUseIds;
 use crate::route::Route;
 use bytes::Bytes;
 use picket_coordinator_transport::client::{COMMAND_MAX_BYTES, answer, read_answer};
-use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage};
+use picket_core::coordination::{
+    Answer, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage,
+};
 use picket_core::ids::{EntryId, Principal, RequestId};
 use picket_core::membership::MemberRequest;
 use picket_core::permit::Permit;
@@ -22,7 +24,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const BACKOFF: Backoff = Backoff { first_ms: 20, max_ms: 1_000 };
+const BACKOFF: Backoff = Backoff {
+    first_ms: 20,
+    max_ms: 1_000,
+};
 /// Deadline for one attempt, so that a node that hangs cannot use up the
 /// whole deadline of the call.
 const ATTEMPT_MAX_MS: u64 = 6_000;
@@ -54,7 +59,9 @@ pub struct CoordinatorClient {
 impl std::fmt::Debug for CoordinatorClient {
     /// Leaves out the private key.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("CoordinatorClient").field("route", &self.inner.route).finish_non_exhaustive()
+        f.debug_struct("CoordinatorClient")
+            .field("route", &self.inner.route)
+            .finish_non_exhaustive()
     }
 }
 
@@ -70,9 +77,16 @@ struct Inner {
 
 /// A call, independent of the attempts made for it.
 pub(crate) enum Call<'a> {
-    Submit { id: &'a RequestId, text: Bytes },
+    Submit {
+        id: &'a RequestId,
+        text: Bytes,
+    },
     ChangeMembers(&'a MemberRequest),
-    Read { path: &'a str, query: &'a [(&'a str, String)], server_waits_ms: u64 },
+    Read {
+        path: &'a str,
+        query: &'a [(&'a str, String)],
+        server_waits_ms: u64,
+    },
 }
 
 impl Call<'_> {
@@ -101,7 +115,9 @@ impl CoordinatorClient {
     pub fn connect(config: ClientConfig) -> PortResult<Self> {
         let refused = |why: String| PortError::refused("the coordinator's client", why);
         if config.endpoints.is_empty() {
-            return Err(refused("no endpoint is configured; name at least one `host:port`".to_owned()));
+            return Err(refused(
+                "no endpoint is configured; name at least one `host:port`".to_owned(),
+            ));
         }
         let tls = identity::tls(&config.ca_pem, &config.cert_pem, &config.key_pem)?;
         let connector = command_connector(&tls);
@@ -121,15 +137,31 @@ impl CoordinatorClient {
             .map_err(|e| refused(e.to_string()))?;
         let random = || {
             let mut bytes = [0; 8];
-            let filled = rustls::crypto::ring::default_provider().secure_random.fill(&mut bytes);
-            filled.map(|()| u64::from_le_bytes(bytes)).map_err(|_| refused("the system's random number generator failed".to_owned()))
+            let filled = rustls::crypto::ring::default_provider()
+                .secure_random
+                .fill(&mut bytes);
+            filled
+                .map(|()| u64::from_le_bytes(bytes))
+                .map_err(|_| refused("the system's random number generator failed".to_owned()))
         };
         let jitter = Mutex::new(rand::rngs::SmallRng::seed_from_u64(random()?));
         let timeout = Duration::from_millis(config.request_timeout_ms.max(1));
         let once = SingleUseIds::new(format!("once-{:016x}", random()?));
         let route = Route::new(&config.endpoints);
-        let connections = route.addresses().map(|address| NodeConnection::new(address, connector.clone())).collect();
-        Ok(Self { inner: Arc::new(Inner { http, connections, route, timeout, jitter, once }) })
+        let connections = route
+            .addresses()
+            .map(|address| NodeConnection::new(address, connector.clone()))
+            .collect();
+        Ok(Self {
+            inner: Arc::new(Inner {
+                http,
+                connections,
+                route,
+                timeout,
+                jitter,
+                once,
+            }),
+        })
     }
 
     /// Creates a client for `principal` from a directory made by `picket`'s PKI command, with a
@@ -137,10 +169,16 @@ impl CoordinatorClient {
     ///
     /// # Errors
     /// `NotFound` if a file cannot be read; otherwise the same as [`Self::connect`].
-    pub fn from_pki_dir(dir: &Path, principal: &Principal, endpoints: Vec<String>) -> PortResult<Self> {
+    pub fn from_pki_dir(
+        dir: &Path,
+        principal: &Principal,
+        endpoints: Vec<String>,
+    ) -> PortResult<Self> {
         let read = |name: String| {
             let path = dir.join(name);
-            picket_files::read_text(&path).map_err(|e| PortError::NotFound { what: format!("{} ({e})", path.display()) })
+            picket_files::read_text(&path).map_err(|e| PortError::NotFound {
+                what: format!("{} ({e})", path.display()),
+            })
         };
         let stem = principal.file_stem();
         Self::connect(ClientConfig {
@@ -158,11 +196,22 @@ impl CoordinatorClient {
     /// `NotFound` if the entry is not `Permitted`, `Refused` if the caller is not the
     /// actuator of its cluster.
     pub async fn permit(&self, entry: &EntryId) -> PortResult<Permit> {
-        if !entry.as_str().bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_')) {
-            return Err(PortError::NotFound { what: format!("entry `{entry}`") });
+        if !entry
+            .as_str()
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_'))
+        {
+            return Err(PortError::NotFound {
+                what: format!("entry `{entry}`"),
+            });
         }
         let path = format!("/v1/permits/{entry}");
-        self.call(&Call::Read { path: &path, query: &[], server_waits_ms: 0 }).await
+        self.call(&Call::Read {
+            path: &path,
+            query: &[],
+            server_waits_ms: 0,
+        })
+        .await
     }
 
     /// Submits a command under a new request id and retries it within the deadline. The coordinator
@@ -190,7 +239,8 @@ impl CoordinatorClient {
         if let Some(forget) = self.inner.once.record_answer(id) {
             let client = self.clone();
             // If this fails, the coordinator drops the answers once they are old enough.
-            let _forgetting = tokio::spawn(async move { client.submit(client.next_id(), forget).await });
+            let _forgetting =
+                tokio::spawn(async move { client.submit(client.next_id(), forget).await });
         }
     }
 
@@ -199,18 +249,36 @@ impl CoordinatorClient {
     /// # Errors
     /// `Unavailable` or `Timeout` if no node answers.
     pub async fn policy(&self) -> PortResult<Policy> {
-        self.call(&Call::Read { path: "/v1/policy", query: &[], server_waits_ms: 0 }).await
+        self.call(&Call::Read {
+            path: "/v1/policy",
+            query: &[],
+            server_waits_ms: 0,
+        })
+        .await
     }
 
     pub(crate) async fn call<T: DeserializeOwned>(&self, call: &Call<'_>) -> PortResult<T> {
         let answer = self.call_for_bytes(call, ANSWER_MAX_BYTES).await?;
-        serde_json::from_slice(&answer)
-            .map_err(|e| PortError::Damaged { what: format!("the answer to {}", call.name()), why: e.to_string() })
+        serde_json::from_slice(&answer).map_err(|e| PortError::Damaged {
+            what: format!("the answer to {}", call.name()),
+            why: e.to_string(),
+        })
     }
 
-    pub(crate) async fn call_for_bytes(&self, call: &Call<'_>, max_bytes: usize) -> PortResult<Vec<u8>> {
+    pub(crate) async fn call_for_bytes(
+        &self,
+        call: &Call<'_>,
+        max_bytes: usize,
+    ) -> PortResult<Vec<u8>> {
         let name = call.name();
-        let waits_ms = if let Call::Read { server_waits_ms, .. } = call { *server_waits_ms } else { 0 };
+        let waits_ms = if let Call::Read {
+            server_waits_ms, ..
+        } = call
+        {
+            *server_waits_ms
+        } else {
+            0
+        };
         let deadline = Instant::now() + self.inner.timeout + Duration::from_millis(waits_ms);
         let mut failures = 0;
         let mut maybe_done = false;
@@ -232,7 +300,11 @@ impl CoordinatorClient {
             if Instant::now() + pause >= deadline {
                 // An earlier attempt may have been applied, so the outcome is unknown.
                 let unknown = maybe_done && !matches!(call, Call::Read { .. });
-                return Err(if unknown { PortError::Timeout { what: name } } else { attempt.error });
+                return Err(if unknown {
+                    PortError::Timeout { what: name }
+                } else {
+                    attempt.error
+                });
             }
             tracing::debug!(call = name, endpoint = route.url(node), error = %attempt.error, "retrying the call");
             tokio::time::sleep(pause).await;
@@ -260,7 +332,9 @@ impl CoordinatorClient {
         let route = &self.inner.route;
         let url = format!("{}{}", route.url(node), call.path());
         let request = match call {
-            Call::Submit { text, .. } => return self.attempt_command(text, name, node, timeout).await,
+            Call::Submit { text, .. } => {
+                return self.attempt_command(text, name, node, timeout).await;
+            }
             Call::ChangeMembers(body) => self.inner.http.post(url).json(body),
             Call::Read { query, .. } => self.inner.http.get(url).query(query),
         };
@@ -274,7 +348,11 @@ impl CoordinatorClient {
         while let Some(chunk) = response.chunk().await.map_err(on_error)? {
             if body.len() + chunk.len() > max_bytes {
                 let why = format!("the response exceeds {max_bytes} bytes; request less data");
-                return Err(FailedAttempt { error: PortError::refused(name, why), retry: false, maybe_done: true });
+                return Err(FailedAttempt {
+                    error: PortError::refused(name, why),
+                    retry: false,
+                    maybe_done: true,
+                });
             }
             body.extend_from_slice(&chunk);
         }
@@ -285,21 +363,37 @@ impl CoordinatorClient {
         Ok(body)
     }
 
-    async fn attempt_command(&self, text: &Bytes, name: &str, node: usize, timeout: Duration) -> Result<Vec<u8>, FailedAttempt> {
+    async fn attempt_command(
+        &self,
+        text: &Bytes,
+        name: &str,
+        node: usize,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, FailedAttempt> {
         let route = &self.inner.route;
-        let answered = self.inner.connections[node].submit(text, timeout).await.map_err(|error| {
-            route.record_failure(node, Instant::now());
-            match error {
-                CallError::Dial(error) => FailedAttempt::from_dial_error(&error, name, route.url(node)),
-                CallError::Failed(lost) => FailedAttempt::from_call_failure(lost, name, route.url(node)),
-            }
-        })?;
+        let answered = self.inner.connections[node]
+            .submit(text, timeout)
+            .await
+            .map_err(|error| {
+                route.record_failure(node, Instant::now());
+                match error {
+                    CallError::Dial(error) => {
+                        FailedAttempt::from_dial_error(&error, name, route.url(node))
+                    }
+                    CallError::Failed(lost) => {
+                        FailedAttempt::from_call_failure(lost, name, route.url(node))
+                    }
+                }
+            })?;
         let Some((leader, payload)) = read_answer(answered.body) else {
             return Err(FailedAttempt::from_status(502, &[], name));
         };
         if answered.kind != answer::DONE {
-            let (status, problem) =
-                payload.split_first_chunk().map_or((502, &[][..]), |(status, json)| (u16::from_le_bytes(*status), json));
+            let (status, problem) = payload
+                .split_first_chunk()
+                .map_or((502, &[][..]), |(status, json)| {
+                    (u16::from_le_bytes(*status), json)
+                });
             return Err(FailedAttempt::from_status(status, problem, name));
         }
         route.record_answer(node, leader.as_deref(), Instant::now());
@@ -309,26 +403,55 @@ impl CoordinatorClient {
 
 impl Coordinator for CoordinatorClient {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
-        let request = Request { request_id, command };
-        let refused = |why: String| PortError::refused(format!("submit {}", request.request_id), why);
+        let request = Request {
+            request_id,
+            command,
+        };
+        let refused =
+            |why: String| PortError::refused(format!("submit {}", request.request_id), why);
         let text = serde_json::to_vec(&request).map_err(|e| refused(e.to_string()))?;
         if text.len() > COMMAND_MAX_BYTES {
-            return Err(refused(format!("the command exceeds the limit of {COMMAND_MAX_BYTES} bytes: it has {}", text.len())));
+            return Err(refused(format!(
+                "the command exceeds the limit of {COMMAND_MAX_BYTES} bytes: it has {}",
+                text.len()
+            )));
         }
-        self.call(&Call::Submit { id: &request.request_id, text: text.into() }).await
+        self.call(&Call::Submit {
+            id: &request.request_id,
+            text: text.into(),
+        })
+        .await
     }
 
     async fn status(&self) -> PortResult<CoordinatorStatus> {
-        self.call(&Call::Read { path: "/v1/status", query: &[], server_waits_ms: 0 }).await
+        self.call(&Call::Read {
+            path: "/v1/status",
+            query: &[],
+            server_waits_ms: 0,
+        })
+        .await
     }
 
     async fn entries(&self, settled_max: usize) -> PortResult<Vec<LedgerEntry>> {
         let query = [("settled_max", settled_max.to_string())];
-        self.call(&Call::Read { path: "/v1/entries", query: &query, server_waits_ms: 0 }).await
+        self.call(&Call::Read {
+            path: "/v1/entries",
+            query: &query,
+            server_waits_ms: 0,
+        })
+        .await
     }
 
     async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
-        let query = [("revision", revision.to_string()), ("wait_ms", wait_ms.to_string())];
-        self.call(&Call::Read { path: "/v1/watch", query: &query, server_waits_ms: wait_ms.min(30_000) }).await
+        let query = [
+            ("revision", revision.to_string()),
+            ("wait_ms", wait_ms.to_string()),
+        ];
+        self.call(&Call::Read {
+            path: "/v1/watch",
+            query: &query,
+            server_waits_ms: wait_ms.min(30_000),
+        })
+        .await
     }
 }

@@ -40,9 +40,15 @@ pub(crate) struct NodeConnection {
 }
 
 impl NodeConnection {
-    /// Connects to `address` (`host:port`) on first use. `tls` must come from [`command_connector`].
+    /// Connects to `address` (`host:port`) on first use. `tls` must come from
+    /// [`command_connector`].
     pub(crate) fn new(address: &str, tls: TlsConnector) -> Self {
-        Self { address: address.to_owned(), tls, current: Mutex::default(), dialing: tokio::sync::Mutex::default() }
+        Self {
+            address: address.to_owned(),
+            tls,
+            current: Mutex::default(),
+            dialing: tokio::sync::Mutex::default(),
+        }
     }
 
     fn current(&self) -> MutexGuard<'_, Option<Arc<Connection>>> {
@@ -50,7 +56,9 @@ impl NodeConnection {
     }
 
     fn open(&self) -> Option<Arc<Connection>> {
-        self.current().clone().filter(|connection| connection.is_open())
+        self.current()
+            .clone()
+            .filter(|connection| connection.is_open())
     }
 
     async fn connection(&self) -> io::Result<Arc<Connection>> {
@@ -68,11 +76,18 @@ impl NodeConnection {
 
     async fn dial(&self) -> io::Result<Arc<Connection>> {
         let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidInput, why);
-        let (host, _) = self.address.rsplit_once(':').ok_or_else(|| invalid(format!("`{}` is not host:port", self.address)))?;
-        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(|e| invalid(e.to_string()))?;
+        let (host, _) = self
+            .address
+            .rsplit_once(':')
+            .ok_or_else(|| invalid(format!("`{}` is not host:port", self.address)))?;
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
+            .map_err(|e| invalid(e.to_string()))?;
         let stream = TcpStream::connect(&self.address).await?;
         stream.set_nodelay(true)?;
-        Ok(Connection::start(self.tls.connect(name, stream).await?, FrameReader::up_to(FRAME_MAX_BYTES)))
+        Ok(Connection::start(
+            self.tls.connect(name, stream).await?,
+            FrameReader::up_to(FRAME_MAX_BYTES),
+        ))
     }
 
     /// Sends a command (the request as JSON) and waits for the answer. If the node stops
@@ -80,12 +95,16 @@ impl NodeConnection {
     pub(crate) async fn submit(&self, text: &Bytes, timeout: Duration) -> Result<Frame, CallError> {
         let begun = Instant::now();
         let dialed = tokio::time::timeout(DIAL_TIMEOUT.min(timeout), self.connection()).await;
-        let connection = dialed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).map_err(CallError::Dial)?;
+        let connection = dialed
+            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+            .map_err(CallError::Dial)?;
         let put = |out: &mut Vec<u8>| {
             out.extend_from_slice(text);
             Ok::<_, Infallible>(())
         };
-        let sent = connection.send(call_kind::SUBMIT, put).map_err(CallError::Failed)?;
+        let sent = connection
+            .send(call_kind::SUBMIT, put)
+            .map_err(CallError::Failed)?;
         tokio::select! {
             biased;
             answer = sent.answer(timeout.saturating_sub(begun.elapsed())) => answer.map_err(CallError::Failed),
@@ -99,7 +118,9 @@ impl NodeConnection {
 async fn ping(connection: &Arc<Connection>) -> Infallible {
     loop {
         tokio::time::sleep(PING_AFTER).await;
-        if let Ok(ping) = connection.send(call_kind::PING, |_: &mut Vec<u8>| Ok::<_, Infallible>(())) {
+        if let Ok(ping) =
+            connection.send(call_kind::PING, |_: &mut Vec<u8>| Ok::<_, Infallible>(()))
+        {
             // The waiting call sees the closed connection.
             let _ = ping.answer(PING_TIMEOUT).await;
         }

@@ -30,20 +30,43 @@ impl FailedAttempt {
     /// Handles a response with an error status.
     pub(crate) fn from_status(status: u16, body: &[u8], call: &str) -> Self {
         let problem: Problem = serde_json::from_slice(body).unwrap_or_default();
-        let what = if problem.what.is_empty() { call.to_owned() } else { problem.what };
-        let why = if problem.why.is_empty() { format!("status {status}") } else { problem.why };
-        let permanent = |error| Self { error, retry: false, maybe_done: false };
+        let what = if problem.what.is_empty() {
+            call.to_owned()
+        } else {
+            problem.what
+        };
+        let why = if problem.why.is_empty() {
+            format!("status {status}")
+        } else {
+            problem.why
+        };
+        let permanent = |error| Self {
+            error,
+            retry: false,
+            maybe_done: false,
+        };
         match status {
             404 => permanent(PortError::NotFound { what }),
             409 => permanent(PortError::Conflict { what }),
             429 => Self {
-                error: PortError::Full { what, retry_after_ms: problem.retry_after_ms.unwrap_or(100) },
+                error: PortError::Full {
+                    what,
+                    retry_after_ms: problem.retry_after_ms.unwrap_or(100),
+                },
                 retry: true,
                 maybe_done: false,
             },
             400..=499 => permanent(PortError::refused(what, why)),
-            504 => Self { error: PortError::Timeout { what }, retry: true, maybe_done: true },
-            _ => Self { error: PortError::Unavailable { what, why }, retry: true, maybe_done: true },
+            504 => Self {
+                error: PortError::Timeout { what },
+                retry: true,
+                maybe_done: true,
+            },
+            _ => Self {
+                error: PortError::Unavailable { what, why },
+                retry: true,
+                maybe_done: true,
+            },
         }
     }
 
@@ -53,9 +76,19 @@ impl FailedAttempt {
             return Self::untrusted(&why, call, endpoint);
         }
         if error.is_timeout() && !error.is_connect() {
-            return Self { error: PortError::Timeout { what: call.to_owned() }, retry: true, maybe_done: true };
+            return Self {
+                error: PortError::Timeout {
+                    what: call.to_owned(),
+                },
+                retry: true,
+                maybe_done: true,
+            };
         }
-        if error.is_connect() { Self::unreachable(&root_cause(error), endpoint) } else { Self::disconnected(&root_cause(error), endpoint) }
+        if error.is_connect() {
+            Self::unreachable(&root_cause(error), endpoint)
+        } else {
+            Self::disconnected(&root_cause(error), endpoint)
+        }
     }
 
     /// Handles a failure to open the connection for commands.
@@ -70,7 +103,13 @@ impl FailedAttempt {
     pub(crate) fn from_call_failure(lost: CallFailure, call: &str, endpoint: &str) -> Self {
         match lost {
             CallFailure::NotSent(why) => Self::unreachable(&why, endpoint),
-            CallFailure::Timeout(_) => Self { error: PortError::Timeout { what: call.to_owned() }, retry: true, maybe_done: true },
+            CallFailure::Timeout(_) => Self {
+                error: PortError::Timeout {
+                    what: call.to_owned(),
+                },
+                retry: true,
+                maybe_done: true,
+            },
             CallFailure::Ended(why) => match alert_in(&why) {
                 Some(why) => Self::untrusted(&why, call, endpoint),
                 None => Self::disconnected(&why, endpoint),
@@ -80,19 +119,39 @@ impl FailedAttempt {
 
     /// One side rejected the other's certificate. Retrying cannot help.
     fn untrusted(tls: &str, call: &str, endpoint: &str) -> Self {
-        let why =
-            format!("{endpoint} and this certificate do not trust each other ({tls}); check that both come from the same `picket` CA");
-        Self { error: PortError::refused(call, why), retry: false, maybe_done: false }
+        let why = format!(
+            "{endpoint} and this certificate do not trust each other ({tls}); check that both \
+             come from the same `picket` CA"
+        );
+        Self {
+            error: PortError::refused(call, why),
+            retry: false,
+            maybe_done: false,
+        }
     }
 
     fn unreachable(why: &str, endpoint: &str) -> Self {
         let why = format!("{endpoint} cannot be reached: {why}");
-        Self { error: PortError::Unavailable { what: "the coordinator".to_owned(), why }, retry: true, maybe_done: false }
+        Self {
+            error: PortError::Unavailable {
+                what: "the coordinator".to_owned(),
+                why,
+            },
+            retry: true,
+            maybe_done: false,
+        }
     }
 
     fn disconnected(why: &str, endpoint: &str) -> Self {
         let why = format!("the connection to {endpoint} was lost: {why}");
-        Self { error: PortError::Unavailable { what: "the coordinator".to_owned(), why }, retry: true, maybe_done: true }
+        Self {
+            error: PortError::Unavailable {
+                what: "the coordinator".to_owned(),
+                why,
+            },
+            retry: true,
+            maybe_done: true,
+        }
     }
 }
 
@@ -114,7 +173,9 @@ fn tls_refusal(error: &(dyn std::error::Error + 'static)) -> Option<String> {
         });
         match tls {
             Some(e @ rustls::Error::InvalidCertificate(_)) => return Some(e.to_string()),
-            Some(rustls::Error::AlertReceived(alert)) if CERTIFICATE_ALERTS.contains(alert) => return Some(format!("alert {alert:?}")),
+            Some(rustls::Error::AlertReceived(alert)) if CERTIFICATE_ALERTS.contains(alert) => {
+                return Some(format!("alert {alert:?}"));
+            }
             _ => {}
         }
         if now.is::<std::io::Error>()
@@ -130,7 +191,9 @@ fn tls_refusal(error: &(dyn std::error::Error + 'static)) -> Option<String> {
 /// Recognises a certificate alert by its text. If the other side rejects the certificate only after
 /// the handshake, the error type is lost and only the text remains.
 fn alert_in(text: &str) -> Option<String> {
-    let alert = CERTIFICATE_ALERTS.iter().find(|alert| rustls::Error::AlertReceived(**alert).to_string() == text)?;
+    let alert = CERTIFICATE_ALERTS
+        .iter()
+        .find(|alert| rustls::Error::AlertReceived(**alert).to_string() == text)?;
     Some(format!("alert {alert:?}"))
 }
 
@@ -156,25 +219,48 @@ mod tests {
 
     #[test]
     fn status_decides_retry_and_whether_outcome_is_unknown() {
-        let of = |status| FailedAttempt::from_status(status, br#"{"what":"submit","why":"because"}"#, "call");
-        for (status, retry, maybe_done) in
-            [(400, false, false), (403, false, false), (404, false, false), (409, false, false), (413, false, false)]
-        {
+        let of = |status| {
+            FailedAttempt::from_status(status, br#"{"what":"submit","why":"because"}"#, "call")
+        };
+        for (status, retry, maybe_done) in [
+            (400, false, false),
+            (403, false, false),
+            (404, false, false),
+            (409, false, false),
+            (413, false, false),
+        ] {
             let attempt = of(status);
-            assert_eq!((attempt.retry, attempt.maybe_done), (retry, maybe_done), "{status}");
+            assert_eq!(
+                (attempt.retry, attempt.maybe_done),
+                (retry, maybe_done),
+                "{status}"
+            );
         }
         assert!(matches!(of(404).error, PortError::NotFound { .. }));
         assert!(matches!(of(409).error, PortError::Conflict { .. }));
         assert_eq!(of(403).error, PortError::refused("submit", "because"));
         let full = of(429);
-        assert!(full.retry && !full.maybe_done && matches!(full.error, PortError::Full { retry_after_ms: 100, .. }));
+        assert!(
+            full.retry
+                && !full.maybe_done
+                && matches!(
+                    full.error,
+                    PortError::Full {
+                        retry_after_ms: 100,
+                        ..
+                    }
+                )
+        );
         for status in [500, 502, 503, 504] {
             assert!(of(status).retry && of(status).maybe_done, "{status}");
         }
         // A response from a proxy, not from a coordinator.
         assert_eq!(
             FailedAttempt::from_status(502, b"<html>", "submit r1").error,
-            PortError::Unavailable { what: "submit r1".into(), why: "status 502".into() }
+            PortError::Unavailable {
+                what: "submit r1".into(),
+                why: "status 502".into()
+            }
         );
     }
 }

@@ -12,7 +12,12 @@ impl CoordinatorClient {
     /// # Errors
     /// `Unavailable` or `Timeout` if no node answers.
     pub async fn members(&self) -> PortResult<MembersView> {
-        self.call(&Call::Read { path: "/v1/members", query: &[], server_waits_ms: 0 }).await
+        self.call(&Call::Read {
+            path: "/v1/members",
+            query: &[],
+            server_waits_ms: 0,
+        })
+        .await
     }
 
     /// Changes the group's members. Only people may do this. Each attempt goes to another node
@@ -21,7 +26,12 @@ impl CoordinatorClient {
     /// # Errors
     /// `Refused` with the reason, or `Timeout` if the outcome is unknown. The same
     /// request can be sent again.
-    pub async fn change_members(&self, request_id: RequestId, change: MemberChange) -> PortResult<MembersView> {
-        self.call(&Call::ChangeMembers(&MemberRequest { request_id, change })).await
+    pub async fn change_members(
+        &self,
+        request_id: RequestId,
+        change: MemberChange,
+    ) -> PortResult<MembersView> {
+        self.call(&Call::ChangeMembers(&MemberRequest { request_id, change }))
+            .await
     }
 }

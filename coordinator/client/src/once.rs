@@ -25,19 +25,29 @@ pub(crate) struct SingleUseIds {
 impl SingleUseIds {
     /// `session` must be unique among all clients of the same principal.
     pub(crate) const fn new(session: String) -> Self {
-        Self { session, count: AtomicU64::new(0), answered: Mutex::new(Vec::new()) }
+        Self {
+            session,
+            count: AtomicU64::new(0),
+            answered: Mutex::new(Vec::new()),
+        }
     }
 
     /// Returns an id that was never returned before.
     pub(crate) fn generate(&self) -> RequestId {
-        RequestId(format!("{}-{}", self.session, self.count.fetch_add(1, Ordering::Relaxed)))
+        RequestId(format!(
+            "{}-{}",
+            self.session,
+            self.count.fetch_add(1, Ordering::Relaxed)
+        ))
     }
 
     /// Records that the id is answered. Returns a command to send when the batch is full.
     pub(crate) fn record_answer(&self, id: RequestId) -> Option<Command> {
         let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
         answered.push(id);
-        (answered.len() >= FORGET_BATCH).then(|| Command::ForgetAnswers { requests: std::mem::take(&mut *answered) })
+        (answered.len() >= FORGET_BATCH).then(|| Command::ForgetAnswers {
+            requests: std::mem::take(&mut *answered),
+        })
     }
 }
 
@@ -55,7 +65,10 @@ mod tests {
             let id = ids.generate();
             assert!(drawn.insert(id.clone()), "duplicate id {id}");
             if let Some(Command::ForgetAnswers { requests }) = ids.record_answer(id) {
-                assert!(requests.len() <= 1024, "the batch exceeds the coordinator's limit");
+                assert!(
+                    requests.len() <= 1024,
+                    "the batch exceeds the coordinator's limit"
+                );
                 named.extend(requests);
             }
         }

@@ -38,12 +38,21 @@ impl Route {
     /// `addresses` are `host:port`. There must be at least one.
     pub(crate) fn new(addresses: &[String]) -> Self {
         let endpoint = |text: &String| {
-            let address = text.trim_start_matches("https://").trim_end_matches('/').to_owned();
-            Endpoint { url: format!("https://{address}"), address }
+            let address = text
+                .trim_start_matches("https://")
+                .trim_end_matches('/')
+                .to_owned();
+            Endpoint {
+                url: format!("https://{address}"),
+                address,
+            }
         };
         Self {
             endpoints: addresses.iter().map(endpoint).collect(),
-            state: Mutex::new(RouteState { first: 0, failed: vec![None; addresses.len()] }),
+            state: Mutex::new(RouteState {
+                first: 0,
+                failed: vec![None; addresses.len()],
+            }),
         }
     }
 
@@ -57,7 +66,9 @@ impl Route {
         let state = self.state();
         let nodes = self.endpoints.len();
         let mut in_turn = (0..nodes).map(|n| (state.first + n) % nodes);
-        in_turn.find(|node| !state.failed_recently(*node, now)).unwrap_or(state.first)
+        in_turn
+            .find(|node| !state.failed_recently(*node, now))
+            .unwrap_or(state.first)
     }
 
     /// Returns the node to try after `node`.
@@ -67,7 +78,9 @@ impl Route {
 
     /// Returns `host:port` of every node.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = &str> {
-        self.endpoints.iter().map(|endpoint| endpoint.address.as_str())
+        self.endpoints
+            .iter()
+            .map(|endpoint| endpoint.address.as_str())
     }
 
     /// Returns `https://host:port`.
@@ -77,10 +90,13 @@ impl Route {
 
     /// Records an answer. `leader` is the leader's address if the node named another one.
     pub(crate) fn record_answer(&self, node: usize, leader: Option<&str>, now: Instant) {
-        let named = leader.and_then(|address| self.endpoints.iter().position(|e| e.address == address));
+        let named =
+            leader.and_then(|address| self.endpoints.iter().position(|e| e.address == address));
         let mut state = self.state();
         state.failed[node] = None;
-        state.first = named.filter(|n| !state.failed_recently(*n, now)).unwrap_or(node);
+        state.first = named
+            .filter(|n| !state.failed_recently(*n, now))
+            .unwrap_or(node);
     }
 
     /// Records that the node did not answer.
@@ -103,7 +119,11 @@ mod tests {
         route.record_answer(1, None, now);
         assert_eq!(route.first(now), 1, "the answering node is the leader");
         route.record_answer(2, Some("nobody:4"), now);
-        assert_eq!(route.first(now), 2, "an address that was not configured is not called");
+        assert_eq!(
+            route.first(now),
+            2,
+            "an address that was not configured is not called"
+        );
         assert_eq!((route.after(1), route.after(2)), (2, 0));
     }
 
@@ -123,7 +143,10 @@ mod tests {
         let route = Route::new(&["a:1".into(), "b:2".into(), "c:3".into()]);
         let now = Instant::now();
         route.record_failure(0, now);
-        assert_eq!((route.first(now), route.first(now + AVOID_AFTER_FAILURE)), (1, 0));
+        assert_eq!(
+            (route.first(now), route.first(now + AVOID_AFTER_FAILURE)),
+            (1, 0)
+        );
         route.record_failure(1, now);
         assert_eq!(route.first(now), 2);
         route.record_failure(2, now);

@@ -35,7 +35,12 @@ pub struct LedgerWatch<C> {
 impl<C: Coordinator> LedgerWatch<C> {
     /// Starts after `revision`; 0 is the beginning.
     pub const fn after(coordinator: C, revision: u64) -> Self {
-        Self { coordinator, revision, pending: VecDeque::new(), failing: false }
+        Self {
+            coordinator,
+            revision,
+            pending: VecDeque::new(),
+            failing: false,
+        }
     }
 
     /// Returns the revision of the last event. Resume from here.
@@ -55,7 +60,10 @@ impl<C: Coordinator> LedgerWatch<C> {
                 if change.revision != self.revision + 1 {
                     let why = format!("revision {} follows {}", change.revision, self.revision);
                     self.pending.clear();
-                    return Err(PortError::Damaged { what: "the ledger's watch".to_owned(), why });
+                    return Err(PortError::Damaged {
+                        what: "the ledger's watch".to_owned(),
+                        why,
+                    });
                 }
                 self.revision = change.revision;
                 return Ok(WatchEvent::Change(Box::new(change)));
@@ -64,13 +72,19 @@ impl<C: Coordinator> LedgerWatch<C> {
                 Ok(page) if page.compacted => {
                     self.failing = false;
                     self.revision = page.revision;
-                    return Ok(WatchEvent::Compacted { revision: page.revision });
+                    return Ok(WatchEvent::Compacted {
+                        revision: page.revision,
+                    });
                 }
                 Ok(page) => {
                     self.failing = false;
                     self.pending = page.changes.into();
                 }
-                Err(error @ (PortError::Unavailable { .. } | PortError::Timeout { .. } | PortError::Full { .. })) => {
+                Err(
+                    error @ (PortError::Unavailable { .. }
+                    | PortError::Timeout { .. }
+                    | PortError::Full { .. }),
+                ) => {
                     if !std::mem::replace(&mut self.failing, true) {
                         tracing::warn!(%error, revision = self.revision, "the ledger watch was interrupted; resuming from the last revision");
                     }

@@ -33,7 +33,10 @@ impl<P> EarlyRules<P> {
     /// Starts without rules. Until [`Self::update`] is called, only the hard
     /// limits are checked here.
     pub fn new(limits: P) -> Self {
-        Self { limits, cached: Arc::default() }
+        Self {
+            limits,
+            cached: Arc::default(),
+        }
     }
 
     /// Stores the rules of the policy in force and the agent's phase. If the rules cannot be
@@ -41,7 +44,11 @@ impl<P> EarlyRules<P> {
     pub fn update(&self, agent: AgentKind, policy: &Policy, phase: Phase) {
         let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
         if cached.version != Some(policy.version) {
-            cached.rules = policy.rules.get(&agent).and_then(|text| RuleSet::read(text, policy.version).ok()).map(Arc::new);
+            cached.rules = policy
+                .rules
+                .get(&agent)
+                .and_then(|text| RuleSet::read(text, policy.version).ok())
+                .map(Arc::new);
         }
         (cached.version, cached.phase) = (Some(policy.version), phase);
     }
@@ -54,9 +61,24 @@ impl<P: SafetyPolicyEngine> SafetyPolicyEngine for EarlyRules<P> {
             let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
             (cached.rules.clone(), cached.phase)
         };
-        let Some(rules) = rules.filter(|_| broken.is_empty()) else { return broken };
+        let Some(rules) = rules.filter(|_| broken.is_empty()) else {
+            return broken;
+        };
         let service = facts.services.get(&proposal.action.service);
-        let cost = service.map_or(0, |service| cost_pods(RolloutCost::Strategy, &proposal.action, service));
-        rules.ask(&RuleQuestion::about(proposal, proposal.severity, phase, cost, service, now)).violation().into_iter().collect()
+        let cost = service.map_or(0, |service| {
+            cost_pods(RolloutCost::Strategy, &proposal.action, service)
+        });
+        rules
+            .ask(&RuleQuestion::about(
+                proposal,
+                proposal.severity,
+                phase,
+                cost,
+                service,
+                now,
+            ))
+            .violation()
+            .into_iter()
+            .collect()
     }
 }

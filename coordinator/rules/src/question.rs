@@ -6,8 +6,13 @@ use picket_core::rules::RuleQuestion;
 use std::collections::{HashMap, HashSet};
 
 fn uid(kind: &str, id: &str) -> Result<EntityUid, String> {
-    let kind = format!("Picket::{kind}").parse().map_err(|e| format!("{kind}: {e}"))?;
-    Ok(EntityUid::from_type_name_and_id(kind, id.parse().map_err(|e| format!("{id}: {e}"))?))
+    let kind = format!("Picket::{kind}")
+        .parse()
+        .map_err(|e| format!("{kind}: {e}"))?;
+    Ok(EntityUid::from_type_name_and_id(
+        kind,
+        id.parse().map_err(|e| format!("{id}: {e}"))?,
+    ))
 }
 
 fn text(text: &str) -> RestrictedExpression {
@@ -22,15 +27,25 @@ fn long(number: impl Into<i64>) -> RestrictedExpression {
 ///
 /// # Errors
 /// Returns an error if the question does not fit the schema.
-pub(crate) fn to_request(question: &RuleQuestion, schema: &Schema) -> Result<(Request, Entities), String> {
+pub(crate) fn to_request(
+    question: &RuleQuestion,
+    schema: &Schema,
+) -> Result<(Request, Entities), String> {
     let q = question;
     let principal = uid("Agent", q.agent.as_str())?;
     let action = uid("Action", q.kind.as_str())?;
     let cluster = uid("Cluster", q.service.cluster.as_str())?;
-    let namespace = uid("Namespace", &format!("{}/{}", q.service.cluster, q.service.namespace))?;
+    let namespace = uid(
+        "Namespace",
+        &format!("{}/{}", q.service.cluster, q.service.namespace),
+    )?;
     let service = uid("Service", &q.service.to_string())?;
     // NaN and infinity count as no confidence.
-    let hundredths = if q.confidence.is_finite() { (q.confidence.clamp(0.0, 1.0) * 100.0).floor() as i64 } else { 0 };
+    let hundredths = if q.confidence.is_finite() {
+        (q.confidence.clamp(0.0, 1.0) * 100.0).floor() as i64
+    } else {
+        0
+    };
     let mut context = vec![
         ("cause".to_owned(), text(q.cause.as_str())),
         ("severity".to_owned(), long(q.severity.number())),
@@ -40,22 +55,38 @@ pub(crate) fn to_request(question: &RuleQuestion, schema: &Schema) -> Result<(Re
         ("weekday".to_owned(), long(q.weekday())),
         ("namespaces_touched".to_owned(), long(q.namespaces_touched)),
         ("cost_pods".to_owned(), long(q.cost_pods)),
-        ("reversible".to_owned(), RestrictedExpression::new_bool(q.is_reversible())),
+        (
+            "reversible".to_owned(),
+            RestrictedExpression::new_bool(q.is_reversible()),
+        ),
     ];
     if let Some(saving) = q.monthly_saving_usd.filter(|usd| usd.is_finite()) {
         context.push(("saving_usd".to_owned(), long(saving as i64)));
     }
     let context = Context::from_pairs(context).map_err(|e| e.to_string())?;
-    let request = Request::new(principal.clone(), action, service.clone(), context, Some(schema)).map_err(|e| e.to_string())?;
+    let request = Request::new(
+        principal.clone(),
+        action,
+        service.clone(),
+        context,
+        Some(schema),
+    )
+    .map_err(|e| e.to_string())?;
     let attributes = HashMap::from([
         ("name".to_owned(), text(&q.service.name)),
         ("tier".to_owned(), long(q.tier)),
         ("ready".to_owned(), long(q.ready)),
         ("desired".to_owned(), long(q.desired)),
         ("dependants".to_owned(), long(q.dependants)),
-        ("foreign_rollout".to_owned(), RestrictedExpression::new_bool(q.foreign_rollout)),
+        (
+            "foreign_rollout".to_owned(),
+            RestrictedExpression::new_bool(q.foreign_rollout),
+        ),
     ]);
-    let tags = q.labels.iter().map(|(key, value)| (key.clone(), text(value)));
+    let tags = q
+        .labels
+        .iter()
+        .map(|(key, value)| (key.clone(), text(value)));
     let entities = [
         Entity::new_no_attrs(principal, HashSet::new()),
         Entity::new_no_attrs(cluster.clone(), HashSet::new()),

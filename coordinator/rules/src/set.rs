@@ -45,39 +45,73 @@ impl RuleSet {
         if text.len() > RULES_BYTES_MAX {
             return Err(RuleError::TooLong { bytes: text.len() });
         }
-        let (schema, _) = Schema::from_cedarschema_str(SCHEMA).map_err(|e| RuleError::Schema(e.to_string()))?;
-        let rules: PolicySet = text.parse().map_err(|e: cedar_policy::ParseErrors| RuleError::Unreadable(e.to_string()))?;
+        let (schema, _) =
+            Schema::from_cedarschema_str(SCHEMA).map_err(|e| RuleError::Schema(e.to_string()))?;
+        let rules: PolicySet = text
+            .parse()
+            .map_err(|e: cedar_policy::ParseErrors| RuleError::Unreadable(e.to_string()))?;
         if let Some(template) = rules.templates().next() {
             return Err(RuleError::Template(template.id().to_string()));
         }
         let found = Validator::new(schema.clone()).validate(&rules, ValidationMode::Strict);
         let wrong: Vec<String> = found.validation_errors().map(ToString::to_string).collect();
-        if wrong.is_empty() { Ok(Self { rules, schema, version }) } else { Err(RuleError::Unfit(wrong.join("; "))) }
+        if wrong.is_empty() {
+            Ok(Self {
+                rules,
+                schema,
+                version,
+            })
+        } else {
+            Err(RuleError::Unfit(wrong.join("; ")))
+        }
     }
 
     /// Returns the name of each rule: its `@id("…")`, or Cedar's own id if it has none.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
-        self.rules.policies().map(|rule| self.name(rule.id())).collect()
+        self.rules
+            .policies()
+            .map(|rule| self.name(rule.id()))
+            .collect()
     }
 
     /// Evaluates the rules for a proposed action.
     #[must_use]
     pub fn ask(&self, question: &RuleQuestion) -> RuleAnswer {
-        let no = |why: String| RuleAnswer { policy_version: self.version, allowed: false, by: Vec::new(), errors: vec![why] };
+        let no = |why: String| RuleAnswer {
+            policy_version: self.version,
+            allowed: false,
+            by: Vec::new(),
+            errors: vec![why],
+        };
         let (request, entities) = match question::to_request(question, &self.schema) {
             Ok(asked) => asked,
             Err(why) => return no(why),
         };
         let response = Authorizer::new().is_authorized(&request, &self.rules, &entities);
-        let errors: Vec<String> = response.diagnostics().errors().map(ToString::to_string).collect();
-        let mut by: Vec<String> = response.diagnostics().reason().map(|id| self.name(id)).collect();
+        let errors: Vec<String> = response
+            .diagnostics()
+            .errors()
+            .map(ToString::to_string)
+            .collect();
+        let mut by: Vec<String> = response
+            .diagnostics()
+            .reason()
+            .map(|id| self.name(id))
+            .collect();
         by.sort_unstable();
-        RuleAnswer { policy_version: self.version, allowed: response.decision() == Decision::Allow && errors.is_empty(), by, errors }
+        RuleAnswer {
+            policy_version: self.version,
+            allowed: response.decision() == Decision::Allow && errors.is_empty(),
+            by,
+            errors,
+        }
     }
 
     /// Returns a rule's `@id("…")`, or Cedar's own id if it has none.
     fn name(&self, id: &PolicyId) -> String {
-        self.rules.annotation(id, "id").map_or_else(|| id.to_string(), ToOwned::to_owned)
+        self.rules
+            .annotation(id, "id")
+            .map_or_else(|| id.to_string(), ToOwned::to_owned)
     }
 }

@@ -43,9 +43,16 @@ const PERMIT: &str = r#"@id("all") permit (principal, action, resource);"#;
 
 /// Returns true if a rule that forbids under this condition denies the question.
 fn forbidden_when(condition: &str, question: &RuleQuestion) -> bool {
-    let answer = rules(&format!(r#"{PERMIT} @id("no") forbid (principal, action, resource) when {{ {condition} }};"#)).ask(question);
+    let answer = rules(&format!(
+        r#"{PERMIT} @id("no") forbid (principal, action, resource) when {{ {condition} }};"#
+    ))
+    .ask(question);
     assert_eq!(answer.errors, Vec::<String>::new(), "{condition}");
-    assert_eq!(answer.by, [if answer.allowed { "all" } else { "no" }], "{condition}");
+    assert_eq!(
+        answer.by,
+        [if answer.allowed { "all" } else { "no" }],
+        "{condition}"
+    );
     !answer.allowed
 }
 
@@ -59,13 +66,25 @@ fn rules_can_read_schema_attributes() {
         ("resource in Picket::Namespace::\"west/shop\"", false),
         ("resource in Picket::Cluster::\"east\"", true),
         ("resource.ready < resource.desired", false),
-        ("resource.dependants > 4 && context.namespaces_touched == 2", true),
-        ("resource.hasTag(\"team\") && resource.getTag(\"team\") == \"checkout\"", true),
+        (
+            "resource.dependants > 4 && context.namespaces_touched == 2",
+            true,
+        ),
+        (
+            "resource.hasTag(\"team\") && resource.getTag(\"team\") == \"checkout\"",
+            true,
+        ),
         ("resource.hasTag(\"owner\")", false),
         ("context.hour < 6 && context.weekday == 6", true),
         ("context.confidence < 94 && context.confidence >= 93", true),
-        ("context.severity == 3 && context.cause == \"memory_limit_too_low\"", true),
-        ("context.phase == \"autonomous\" && context.reversible", true),
+        (
+            "context.severity == 3 && context.cause == \"memory_limit_too_low\"",
+            true,
+        ),
+        (
+            "context.phase == \"autonomous\" && context.reversible",
+            true,
+        ),
         ("context has saving_usd && context.saving_usd > 10", false),
         ("context.cost_pods == 1", true),
         ("principal == Picket::Agent::\"finops\"", false),
@@ -73,66 +92,159 @@ fn rules_can_read_schema_attributes() {
     ] {
         assert_eq!(forbidden_when(condition, &q), holds, "{condition}");
     }
-    let saves = RuleQuestion { monthly_saving_usd: Some(12.9), ..q };
-    assert!(forbidden_when("context has saving_usd && context.saving_usd > 10", &saves));
+    let saves = RuleQuestion {
+        monthly_saving_usd: Some(12.9),
+        ..q
+    };
+    assert!(forbidden_when(
+        "context has saving_usd && context.saving_usd > 10",
+        &saves
+    ));
 }
 
 #[test]
 fn denies_by_default_and_on_error() {
     let answer = rules("").ask(&question());
-    assert!(!answer.allowed && answer.why().contains("none of the user's rules permits it"), "{answer:?}");
+    assert!(
+        !answer.allowed && answer.why().contains("none of the user's rules permits it"),
+        "{answer:?}"
+    );
     assert_eq!(answer.violation().unwrap().rule, LimitRule::UserPolicy);
     // The result is too large for Cedar's integers: evaluating the rule fails,
     // and the action is denied.
-    let overflow = format!("{PERMIT} forbid (principal, action, resource) when {{ resource.dependants * 9223372036854775807 > 0 }};");
+    let overflow = format!(
+        "{PERMIT} forbid (principal, action, resource) when {{ resource.dependants * \
+         9223372036854775807 > 0 }};"
+    );
     let answer = rules(&overflow).ask(&question());
-    assert!(!answer.allowed && !answer.errors.is_empty() && answer.why().contains("could not be evaluated"), "{answer:?}");
+    assert!(
+        !answer.allowed
+            && !answer.errors.is_empty()
+            && answer.why().contains("could not be evaluated"),
+        "{answer:?}"
+    );
     assert_eq!(answer.policy_version, 7);
 }
 
 #[test]
 fn invalid_confidence_counts_as_zero() {
     for confidence in [f64::NAN, f64::INFINITY, -1.0] {
-        assert!(forbidden_when("context.confidence == 0", &RuleQuestion { confidence, ..question() }), "{confidence}");
+        assert!(
+            forbidden_when(
+                "context.confidence == 0",
+                &RuleQuestion {
+                    confidence,
+                    ..question()
+                }
+            ),
+            "{confidence}"
+        );
     }
 }
 
 #[test]
 fn rejects_invalid_rules() {
     let wrong = |text: &str| RuleSet::read(text, 1).unwrap_err();
-    assert!(matches!(wrong("permit (principal, action, resource"), RuleError::Unreadable(_)));
+    assert!(matches!(
+        wrong("permit (principal, action, resource"),
+        RuleError::Unreadable(_)
+    ));
     let misspelt = wrong("permit (principal, action, resource) when { resource.teir == 1 };");
-    assert!(matches!(&misspelt, RuleError::Unfit(why) if why.contains("teir")), "{misspelt}");
-    assert!(matches!(wrong(r#"permit (principal, action == Picket::Action::"delete", resource);"#), RuleError::Unfit(_)));
-    assert!(matches!(wrong("permit (principal == ?principal, action, resource);"), RuleError::Template(_)));
-    assert_eq!(wrong(&" ".repeat(RULES_BYTES_MAX + 1)), RuleError::TooLong { bytes: RULES_BYTES_MAX + 1 });
+    assert!(
+        matches!(&misspelt, RuleError::Unfit(why) if why.contains("teir")),
+        "{misspelt}"
+    );
+    assert!(matches!(
+        wrong(r#"permit (principal, action == Picket::Action::"delete", resource);"#),
+        RuleError::Unfit(_)
+    ));
+    assert!(matches!(
+        wrong("permit (principal == ?principal, action, resource);"),
+        RuleError::Template(_)
+    ));
+    assert_eq!(
+        wrong(&" ".repeat(RULES_BYTES_MAX + 1)),
+        RuleError::TooLong {
+            bytes: RULES_BYTES_MAX + 1
+        }
+    );
     // Strict validation requires `hasTag` before `getTag`.
-    assert!(matches!(wrong(r#"permit (principal, action, resource) when { resource.getTag("a") == "b" };"#), RuleError::Unfit(_)));
+    assert!(matches!(
+        wrong(r#"permit (principal, action, resource) when { resource.getTag("a") == "b" };"#),
+        RuleError::Unfit(_)
+    ));
 }
 
 #[test]
 fn shipped_rules_forbid_expected_actions() {
     for agent in AgentKind::ALL {
-        assert!(rules(shipped(agent)).ask(&RuleQuestion { agent, tier: 2, dependants: 1, ..question() }).allowed, "{agent}");
+        assert!(
+            rules(shipped(agent))
+                .ask(&RuleQuestion {
+                    agent,
+                    tier: 2,
+                    dependants: 1,
+                    ..question()
+                })
+                .allowed,
+            "{agent}"
+        );
     }
-    let by = |agent, change: fn(RuleQuestion) -> RuleQuestion| rules(shipped(agent)).ask(&change(RuleQuestion { agent, ..question() })).by;
+    let by = |agent, change: fn(RuleQuestion) -> RuleQuestion| {
+        rules(shipped(agent))
+            .ask(&change(RuleQuestion {
+                agent,
+                ..question()
+            }))
+            .by
+    };
     use RemediationKind as K;
     assert_eq!(
-        by(AgentKind::Sre, |q| RuleQuestion { kind: K::RolloutRestart, foreign_rollout: true, ..q }),
+        by(AgentKind::Sre, |q| RuleQuestion {
+            kind: K::RolloutRestart,
+            foreign_rollout: true,
+            ..q
+        }),
         ["restarts-wait-for-their-turn"]
     );
     assert_eq!(
-        by(AgentKind::Sre, |q| RuleQuestion { kind: K::RolloutRestart, confidence: 0.89, ..q }),
+        by(AgentKind::Sre, |q| RuleQuestion {
+            kind: K::RolloutRestart,
+            confidence: 0.89,
+            ..q
+        }),
         ["what-cannot-be-taken-back-needs-certainty"]
     );
     assert_eq!(
-        by(AgentKind::FinOps, |q| RuleQuestion { kind: K::Scale, at: q.at.plus_ms(8 * 3_600_000), ..q }),
+        by(AgentKind::FinOps, |q| RuleQuestion {
+            kind: K::Scale,
+            at: q.at.plus_ms(8 * 3_600_000),
+            ..q
+        }),
         ["savings-wait-for-the-night-on-tier-1"]
     );
-    let never = |q: RuleQuestion| RuleQuestion { kind: K::SetResources, labels: [("rightsizing".into(), "never".into())].into(), ..q };
+    let never = |q: RuleQuestion| RuleQuestion {
+        kind: K::SetResources,
+        labels: [("rightsizing".into(), "never".into())].into(),
+        ..q
+    };
     assert_eq!(by(AgentKind::FinOps, never), ["who-said-no-to-rightsizing"]);
-    assert_eq!(by(AgentKind::SecOps, |q| RuleQuestion { kind: K::Quarantine, ..q }), ["nobody-cuts-off-what-many-depend-on"]);
-    assert_eq!(rules(shipped(AgentKind::Sre)).ask(&RuleQuestion { agent: AgentKind::FinOps, ..question() }).by, Vec::<String>::new());
+    assert_eq!(
+        by(AgentKind::SecOps, |q| RuleQuestion {
+            kind: K::Quarantine,
+            ..q
+        }),
+        ["nobody-cuts-off-what-many-depend-on"]
+    );
+    assert_eq!(
+        rules(shipped(AgentKind::Sre))
+            .ask(&RuleQuestion {
+                agent: AgentKind::FinOps,
+                ..question()
+            })
+            .by,
+        Vec::<String>::new()
+    );
 }
 
 struct NoLimits;
@@ -156,18 +268,37 @@ fn early_check_uses_current_rules() {
         confidence: 0.95,
         services_degraded: 1,
         symptoms: vec![],
-        action: Action { service: service.clone(), remediation: Remediation::RolloutRestart },
+        action: Action {
+            service: service.clone(),
+            remediation: Remediation::RolloutRestart,
+        },
         evidence_echo: Timestamp(0),
         replay: false,
         monthly_saving_usd: None,
         sentence: String::new(),
     };
     let facts = |foreign_rollout| ClusterFacts {
-        services: [(service.clone(), ServiceFacts { ready: 4, total: 4, desired: 4, tier: 2, foreign_rollout, ..ServiceFacts::default() })]
-            .into(),
+        services: [(
+            service.clone(),
+            ServiceFacts {
+                ready: 4,
+                total: 4,
+                desired: 4,
+                tier: 2,
+                foreign_rollout,
+                ..ServiceFacts::default()
+            },
+        )]
+        .into(),
         ..ClusterFacts::default()
     };
-    let violations = |foreign| early.check(&proposal, &facts(foreign), Timestamp(0)).into_iter().map(|v| v.rule).collect::<Vec<_>>();
+    let violations = |foreign| {
+        early
+            .check(&proposal, &facts(foreign), Timestamp(0))
+            .into_iter()
+            .map(|v| v.rule)
+            .collect::<Vec<_>>()
+    };
     assert_eq!(violations(true), [], "no rules are loaded yet");
     let policy = |version, rules: &str| Policy {
         version,
@@ -178,8 +309,15 @@ fn early_check_uses_current_rules() {
         freezes: vec![],
         rules: [(AgentKind::Sre, rules.to_owned())].into(),
     };
-    early.update(AgentKind::Sre, &policy(1, shipped(AgentKind::Sre)), Phase::Assist);
-    assert_eq!((violations(true), violations(false)), (vec![LimitRule::UserPolicy], vec![]));
+    early.update(
+        AgentKind::Sre,
+        &policy(1, shipped(AgentKind::Sre)),
+        Phase::Assist,
+    );
+    assert_eq!(
+        (violations(true), violations(false)),
+        (vec![LimitRule::UserPolicy], vec![])
+    );
     early.update(AgentKind::Sre, &policy(2, PERMIT), Phase::Assist);
     assert_eq!(violations(true), []);
 }

@@ -15,17 +15,33 @@ use std::sync::Arc;
 const WHAT: &str = "backup";
 
 pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
-    let operation = Operation::get::<Vec<u8>>("Downloads the whole state as a backup file. Requires a human principal.").bytes();
-    vec![DocumentedRoute { path: "/v1/backup", handler: get(backup), operation: operation.problems(&[403, 429, 503]) }]
+    let operation = Operation::get::<Vec<u8>>(
+        "Downloads the whole state as a backup file. Requires a human principal.",
+    )
+    .bytes();
+    vec![DocumentedRoute {
+        path: "/v1/backup",
+        handler: get(backup),
+        operation: operation.problems(&[403, 429, 503]),
+    }]
 }
 
 /// Returns the state as a backup file. The read is linearizable: the backup contains everything
 /// committed before the call.
-async fn backup(State(node): State<Arc<Node>>, Caller(principal): Caller) -> Result<Response, Problem> {
+async fn backup(
+    State(node): State<Arc<Node>>,
+    Caller(principal): Caller,
+) -> Result<Response, Problem> {
     if !matches!(principal, Principal::Human(_)) {
-        return Err(Problem::forbidden(WHAT, format!("{principal} may not take a backup: this requires a human principal")));
+        return Err(Problem::forbidden(
+            WHAT,
+            format!("{principal} may not take a backup: this requires a human principal"),
+        ));
     }
-    let _permit = node.backing_up.try_acquire().map_err(|_| Problem::full(WHAT))?;
+    let _permit = node
+        .backing_up
+        .try_acquire()
+        .map_err(|_| Problem::full(WHAT))?;
     reads::linearize(&node, WHAT).await?;
     let state = node.machine.read(Clone::clone);
     let status = state.status();
@@ -38,8 +54,12 @@ async fn backup(State(node): State<Arc<Node>>, Caller(principal): Caller) -> Res
         revision: status.revision,
         restore_epoch: status.restore_epoch,
     };
-    let packing = tokio::task::spawn_blocking(move || Backup::new(taken, snapshot::write(&state, state.rule_level())?).to_bytes());
-    let packed = packing.await.map_err(|e| Problem::internal(WHAT, e.to_string()))?;
+    let packing = tokio::task::spawn_blocking(move || {
+        Backup::new(taken, snapshot::write(&state, state.rule_level())?).to_bytes()
+    });
+    let packed = packing
+        .await
+        .map_err(|e| Problem::internal(WHAT, e.to_string()))?;
     let bytes = packed.map_err(|e| Problem::internal(WHAT, e.to_string()))?;
     tracing::info!(by = %principal, revision = status.revision, bytes = bytes.len(), "a backup was taken");
     Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())

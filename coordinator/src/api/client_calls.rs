@@ -18,31 +18,52 @@ const IDLE_MAX: Duration = Duration::from_secs(120);
 ///
 /// # Errors
 /// Returns why the connection ended, unless the client closed it normally.
-pub(super) async fn serve(node: Arc<Node>, principal: Principal, stream: impl AsyncRead + AsyncWrite + Unpin) -> Result<(), String> {
+pub(super) async fn serve(
+    node: Arc<Node>,
+    principal: Principal,
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+) -> Result<(), String> {
     let incoming = FrameReader::up_to(COMMAND_MAX_BYTES + frame::HEAD_BYTES);
-    serve::run(stream, incoming, Some(IDLE_MAX), |frame| begin(node.clone(), principal.clone(), frame)).await
+    serve::run(stream, incoming, Some(IDLE_MAX), |frame| {
+        begin(node.clone(), principal.clone(), frame)
+    })
+    .await
 }
 
 fn begin(node: Arc<Node>, principal: Principal, Frame { kind, body, .. }: Frame) -> AnswerFuture {
     Box::pin(async move {
         match kind {
             call_kind::SUBMIT => encode_result(handle_submit(&node, principal, body).await),
-            call_kind::PING => AnswerFrame { kind: answer::DONE, body: put_answer(None, &[]) },
-            other => problem(None, &Problem::bad_request("a client's call", format!("unknown frame kind {other}"))),
+            call_kind::PING => AnswerFrame {
+                kind: answer::DONE,
+                body: put_answer(None, &[]),
+            },
+            other => problem(
+                None,
+                &Problem::bad_request("a client's call", format!("unknown frame kind {other}")),
+            ),
         }
     })
 }
 
 fn encode_result(SubmitResult { answer, leader }: SubmitResult) -> AnswerFrame {
     let leader = leader.as_deref();
-    let payload = answer.and_then(|answer| serde_json::to_vec(&answer).map_err(|e| Problem::internal("submit", e.to_string())));
+    let payload = answer.and_then(|answer| {
+        serde_json::to_vec(&answer).map_err(|e| Problem::internal("submit", e.to_string()))
+    });
     match payload {
-        Ok(payload) => AnswerFrame { kind: answer::DONE, body: put_answer(leader, &payload) },
+        Ok(payload) => AnswerFrame {
+            kind: answer::DONE,
+            body: put_answer(leader, &payload),
+        },
         Err(why) => problem(leader, &why),
     }
 }
 
 fn problem(leader: Option<&str>, problem: &Problem) -> AnswerFrame {
     problem.count();
-    AnswerFrame { kind: answer::PROBLEM, body: put_answer(leader, &problem.to_bytes()) }
+    AnswerFrame {
+        kind: answer::PROBLEM,
+        body: put_answer(leader, &problem.to_bytes()),
+    }
 }

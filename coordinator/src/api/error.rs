@@ -23,7 +23,12 @@ pub struct Problem {
 
 impl Problem {
     fn new(status: StatusCode, what: &str, why: impl Into<String>) -> Self {
-        Self { status: status.as_u16(), what: what.to_owned(), why: why.into(), retry_after_ms: None }
+        Self {
+            status: status.as_u16(),
+            what: what.to_owned(),
+            why: why.into(),
+            retry_after_ms: None,
+        }
     }
 
     /// 400: the request is invalid.
@@ -58,12 +63,23 @@ impl Problem {
 
     /// 504: the deadline passed. The command may still have been applied.
     pub fn timeout(what: &str) -> Self {
-        Self::new(StatusCode::GATEWAY_TIMEOUT, what, "no answer within the deadline; retry with the same request id")
+        Self::new(
+            StatusCode::GATEWAY_TIMEOUT,
+            what,
+            "no answer within the deadline; retry with the same request id",
+        )
     }
 
     /// 429: too many calls in progress.
     pub fn full(what: &str) -> Self {
-        Self { retry_after_ms: Some(100), ..Self::new(StatusCode::TOO_MANY_REQUESTS, what, "too many calls are in progress on this node") }
+        Self {
+            retry_after_ms: Some(100),
+            ..Self::new(
+                StatusCode::TOO_MANY_REQUESTS,
+                what,
+                "too many calls are in progress on this node",
+            )
+        }
     }
 
     /// Returns true for problems made by [`Self::unavailable`].
@@ -79,7 +95,8 @@ impl Problem {
 
     /// Counts the problem in the metrics. Called once, when it is sent to a client.
     pub(super) fn count(&self) {
-        metrics::counter!("picket_coordinator_problems_total", "status" => self.status.to_string()).increment(1);
+        metrics::counter!("picket_coordinator_problems_total", "status" => self.status.to_string())
+            .increment(1);
     }
 
     /// Encodes the problem for a frame: the status, then the body as JSON.
@@ -94,9 +111,14 @@ impl Problem {
     pub fn from_bytes(bytes: &[u8]) -> Self {
         let read = bytes.split_first_chunk().and_then(|(status, json)| {
             let problem: Self = serde_json::from_slice(json).ok()?;
-            Some(Self { status: u16::from_le_bytes(*status), ..problem })
+            Some(Self {
+                status: u16::from_le_bytes(*status),
+                ..problem
+            })
         });
-        read.unwrap_or_else(|| Self::unavailable("another node", "its error response cannot be parsed"))
+        read.unwrap_or_else(|| {
+            Self::unavailable("another node", "its error response cannot be parsed")
+        })
     }
 }
 

@@ -27,10 +27,18 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Accepts connections until `stop` is cancelled, then drops all of them at once: every caller
 /// retries.
-pub async fn run(listener: TcpListener, tls: Arc<rustls::ServerConfig>, node: Arc<Node>, stop: CancellationToken) {
+pub async fn run(
+    listener: TcpListener,
+    tls: Arc<rustls::ServerConfig>,
+    node: Arc<Node>,
+    stop: CancellationToken,
+) {
     let router = super::router(node.clone());
     let acceptor = TlsAcceptor::from(tls);
-    let (handshakes, slots) = (Arc::new(Semaphore::new(HANDSHAKES_MAX)), ConnectionSlots::default());
+    let (handshakes, slots) = (
+        Arc::new(Semaphore::new(HANDSHAKES_MAX)),
+        ConnectionSlots::default(),
+    );
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -38,8 +46,15 @@ pub async fn run(listener: TcpListener, tls: Arc<rustls::ServerConfig>, node: Ar
             Some(_) = connections.join_next() => continue,
             accepted = accept(&listener, &handshakes) => accepted,
         };
-        let Some((stream, handshake)) = accepted else { continue };
-        let (acceptor, router, node, slots) = (acceptor.clone(), router.clone(), node.clone(), slots.clone());
+        let Some((stream, handshake)) = accepted else {
+            continue;
+        };
+        let (acceptor, router, node, slots) = (
+            acceptor.clone(),
+            router.clone(),
+            node.clone(),
+            slots.clone(),
+        );
         connections.spawn(async move {
             let ended = match tls_handshake(stream, acceptor).await {
                 Ok((stream, caller)) => {
@@ -56,7 +71,10 @@ pub async fn run(listener: TcpListener, tls: Arc<rustls::ServerConfig>, node: Ar
     connections.shutdown().await;
 }
 
-async fn accept(listener: &TcpListener, handshakes: &Arc<Semaphore>) -> Option<(TcpStream, tokio::sync::OwnedSemaphorePermit)> {
+async fn accept(
+    listener: &TcpListener,
+    handshakes: &Arc<Semaphore>,
+) -> Option<(TcpStream, tokio::sync::OwnedSemaphorePermit)> {
     let handshake = handshakes.clone().acquire_owned().await.ok()?;
     match listener.accept().await {
         Ok((stream, _)) => Some((stream, handshake)),
@@ -70,14 +88,19 @@ async fn accept(listener: &TcpListener, handshakes: &Arc<Semaphore>) -> Option<(
     }
 }
 
-async fn tls_handshake(stream: TcpStream, acceptor: TlsAcceptor) -> Result<(TlsStream<TcpStream>, Caller), String> {
+async fn tls_handshake(
+    stream: TcpStream,
+    acceptor: TlsAcceptor,
+) -> Result<(TlsStream<TcpStream>, Caller), String> {
     stream.set_nodelay(true).map_err(|e| e.to_string())?;
     let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream))
         .await
         .map_err(|_| "the handshake timed out".to_owned())?
         .map_err(|e| format!("the handshake failed: {e}"))?;
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
-    let certificate = certificates.first().ok_or("the peer presented no certificate")?;
+    let certificate = certificates
+        .first()
+        .ok_or("the peer presented no certificate")?;
     let caller = Caller(principal_of(certificate).map_err(|e| e.to_string())?);
     Ok((stream, caller))
 }
@@ -91,7 +114,10 @@ async fn connection(
 ) -> Result<(), String> {
     let Some(_slot) = slots.take(&caller.0) else {
         metrics::counter!("picket_coordinator_connections_refused_total").increment(1);
-        return Err(format!("the connection limit for {} or for all clients is reached", caller.0));
+        return Err(format!(
+            "the connection limit for {} or for all clients is reached",
+            caller.0
+        ));
     };
     match stream.get_ref().1.alpn_protocol() {
         Some(ALPN) => return node_calls::serve(node, &caller.0, stream).await,
@@ -103,12 +129,18 @@ async fn connection(
         router.clone().oneshot(request.map(Body::new))
     });
     let mut builder = Builder::new(TokioExecutor::new());
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEADER_TIMEOUT);
     builder
         .http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(256)
         .keep_alive_interval(Duration::from_secs(5))
         .keep_alive_timeout(Duration::from_secs(5));
-    builder.serve_connection(TokioIo::new(stream), service).await.map_err(|e| e.to_string())
+    builder
+        .serve_connection(TokioIo::new(stream), service)
+        .await
+        .map_err(|e| e.to_string())
 }

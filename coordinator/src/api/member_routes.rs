@@ -20,30 +20,47 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
         DocumentedRoute {
             path,
             handler: get(members),
-            operation: Operation::get::<MembersView>("Lists the coordinator's nodes, as the leader sees them.").problems(&[429]),
+            operation: Operation::get::<MembersView>(
+                "Lists the coordinator's nodes, as the leader sees them.",
+            )
+            .problems(&[429]),
         },
         DocumentedRoute {
             path,
             handler: post(change),
-            operation: Operation::post::<MemberRequest, MembersView>("Changes the group's members. Requires a human principal.")
-                .problems(&[400, 403, 422, 429, 503, 504]),
+            operation: Operation::post::<MemberRequest, MembersView>(
+                "Changes the group's members. Requires a human principal.",
+            )
+            .problems(&[400, 403, 422, 429, 503, 504]),
         },
     ]
 }
 
 /// Returns the leader's view, because only the leader tracks replication progress. Without a
 /// leader, returns this node's own view.
-async fn members(State(node): State<Arc<Node>>, Caller(_): Caller) -> Result<Json<MembersView>, Problem> {
+async fn members(
+    State(node): State<Arc<Node>>,
+    Caller(_): Caller,
+) -> Result<Json<MembersView>, Problem> {
     let _slot = node.calls.try_acquire().map_err(|_| Problem::full(WHAT))?;
     let seen_by_leader = match node.leader().await.filter(|leader| *leader != node.id) {
         Some(leader) => node.peers.members(leader, READ_TIMEOUT).await.ok(),
         None => None,
     };
-    Ok(Json(seen_by_leader.unwrap_or_else(|| membership::view(&node))))
+    Ok(Json(
+        seen_by_leader.unwrap_or_else(|| membership::view(&node)),
+    ))
 }
 
-async fn change(State(node): State<Arc<Node>>, Caller(principal): Caller, body: Bytes) -> Result<Json<MembersView>, Problem> {
+async fn change(
+    State(node): State<Arc<Node>>,
+    Caller(principal): Caller,
+    body: Bytes,
+) -> Result<Json<MembersView>, Problem> {
     let _slot = node.calls.try_acquire().map_err(|_| Problem::full(WHAT))?;
-    let request: MemberRequest = serde_json::from_slice(&body).map_err(|e| Problem::bad_request(WHAT, e.to_string()))?;
-    membership::change(&node, principal, request).await.map(Json)
+    let request: MemberRequest =
+        serde_json::from_slice(&body).map_err(|e| Problem::bad_request(WHAT, e.to_string()))?;
+    membership::change(&node, principal, request)
+        .await
+        .map(Json)
 }

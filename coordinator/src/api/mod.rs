@@ -101,9 +101,13 @@ impl<C: Host> Node<C> {
     /// Builds the error for a call that needs a leader when this node knows none.
     pub(crate) fn no_leader(&self, what: &str) -> Problem {
         match self.removed.get() {
-            Some(()) => {
-                Problem::unavailable(what, format!("node {} was removed from its group: use another node and shut this one down", self.id))
-            }
+            Some(()) => Problem::unavailable(
+                what,
+                format!(
+                    "node {} was removed from its group: use another node and shut this one down",
+                    self.id
+                ),
+            ),
             None => Problem::unavailable(what, "there is no leader at the moment"),
         }
     }
@@ -111,16 +115,32 @@ impl<C: Host> Node<C> {
     /// Returns the current leader. `None` if there is none, or if this node was removed from the
     /// group.
     pub(crate) async fn leader(&self) -> Option<u64> {
-        if self.removed.get().is_some() { None } else { self.raft.current_leader().await }
+        if self.removed.get().is_some() {
+            None
+        } else {
+            self.raft.current_leader().await
+        }
     }
 
     /// Wraps a command for the log, with this node's clock and current term.
     ///
     /// # Errors
     /// Returns an error if the command cannot be serialised.
-    pub fn to_log_command(&self, principal: Principal, encoded: EncodedRequest) -> Result<LogCommand, postcard::Error> {
+    pub fn to_log_command(
+        &self,
+        principal: Principal,
+        encoded: EncodedRequest,
+    ) -> Result<LogCommand, postcard::Error> {
         let term = self.raft.metrics().borrow_watched().current_term;
-        LogCommand::new(principal, encoded, Some(Proposer { node: self.id, term }), (self.clock)())
+        LogCommand::new(
+            principal,
+            encoded,
+            Some(Proposer {
+                node: self.id,
+                term,
+            }),
+            (self.clock)(),
+        )
     }
 }
 
@@ -132,7 +152,11 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
-        parts.extensions.get::<Self>().cloned().ok_or_else(|| Problem::internal("the connection", "the caller is not authenticated"))
+        parts
+            .extensions
+            .get::<Self>()
+            .cloned()
+            .ok_or_else(|| Problem::internal("the connection", "the caller is not authenticated"))
     }
 }
 

@@ -23,12 +23,20 @@ const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// Returns why the connection ended, unless the other node closed it normally.
-pub(super) async fn serve(node: Arc<Node>, principal: &Principal, mut stream: impl AsyncRead + AsyncWrite + Unpin) -> Result<(), String> {
+pub(super) async fn serve(
+    node: Arc<Node>,
+    principal: &Principal,
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+) -> Result<(), String> {
     let mut incoming = FrameReader::new();
     let greeted = tokio::time::timeout(GREETING_TIMEOUT, async {
         let (call, greeting) = greeting(&mut stream, &mut incoming).await?;
-        let refused = greeting.and_then(|greeting| check_greeting(&node, principal, &greeting)).err();
-        let (kind, why) = refused.as_ref().map_or((answer::DONE, ""), |why| (answer::PROBLEM, why.as_str()));
+        let refused = greeting
+            .and_then(|greeting| check_greeting(&node, principal, &greeting))
+            .err();
+        let (kind, why) = refused
+            .as_ref()
+            .map_or((answer::DONE, ""), |why| (answer::PROBLEM, why.as_str()));
         let mut out = Vec::new();
         frame::put(&mut out, call, kind, |out: &mut Vec<u8>| {
             out.extend_from_slice(why.as_bytes());
@@ -39,21 +47,34 @@ pub(super) async fn serve(node: Arc<Node>, principal: &Principal, mut stream: im
         stream.flush().await.map_err(|e| e.to_string())?;
         refused.map_or(Ok(()), Err)
     });
-    greeted.await.map_err(|_| format!("no greeting within {GREETING_TIMEOUT:?}"))??;
+    greeted
+        .await
+        .map_err(|_| format!("no greeting within {GREETING_TIMEOUT:?}"))??;
     incoming.allow_large_frames();
     let mut receiving = None;
     // The greeting was accepted, so the principal is a node.
-    let Principal::Node(caller) = *principal else { return Ok(()) };
-    serve::run(stream, incoming, None, |frame| begin(&node, caller, &mut receiving, frame)).await
+    let Principal::Node(caller) = *principal else {
+        return Ok(());
+    };
+    serve::run(stream, incoming, None, |frame| {
+        begin(&node, caller, &mut receiving, frame)
+    })
+    .await
 }
 
 /// Reads the first frame. Returns its call number and the greeting.
-async fn greeting(stream: &mut (impl AsyncRead + Unpin), incoming: &mut FrameReader) -> Result<(u64, Result<Greeting, String>), String> {
+async fn greeting(
+    stream: &mut (impl AsyncRead + Unpin),
+    incoming: &mut FrameReader,
+) -> Result<(u64, Result<Greeting, String>), String> {
     loop {
         if let Some(Frame { call, kind, body }) = incoming.frame().map_err(|e| e.to_string())? {
             let greeting = match kind {
-                call_kind::GREET => codec::decode_exact(&body).map_err(|e| format!("the greeting does not parse: {e}")),
-                other => Err(format!("expected a greeting as the first frame, got kind {other}")),
+                call_kind::GREET => codec::decode_exact(&body)
+                    .map_err(|e| format!("the greeting does not parse: {e}")),
+                other => Err(format!(
+                    "expected a greeting as the first frame, got kind {other}"
+                )),
             };
             return Ok((call, greeting));
         }
@@ -69,17 +90,27 @@ async fn greeting(stream: &mut (impl AsyncRead + Unpin), incoming: &mut FrameRea
 fn check_greeting(node: &Node, principal: &Principal, greeting: &Greeting) -> Result<(), String> {
     let me = node.id;
     let Principal::Node(caller) = principal else {
-        return Err(format!("this protocol is only for nodes of the coordinator, but the certificate belongs to {principal}"));
+        return Err(format!(
+            "this protocol is only for nodes of the coordinator, but the certificate belongs to \
+             {principal}"
+        ));
     };
     if *caller != greeting.from {
-        return Err(format!("the certificate belongs to node {caller}, but the greeting names node {}", greeting.from));
+        return Err(format!(
+            "the certificate belongs to node {caller}, but the greeting names node {}",
+            greeting.from
+        ));
     }
     if greeting.to != me {
-        return Err(format!("this is node {me}, not node {}: one of the addresses is wrong", greeting.to));
+        return Err(format!(
+            "this is node {me}, not node {}: one of the addresses is wrong",
+            greeting.to
+        ));
     }
     if greeting.settings != node.peers.settings_digest() {
         let why = format!(
-            "nodes {caller} and {me} have different settings and would apply commands differently; start both with the same settings"
+            "nodes {caller} and {me} have different settings and would apply commands \
+             differently; start both with the same settings"
         );
         tracing::warn!(why, "another node was refused");
         return Err(why);
@@ -90,13 +121,19 @@ fn check_greeting(node: &Node, principal: &Principal, greeting: &Greeting) -> Re
 fn done<T: Serialize>(value: &T) -> AnswerFrame {
     let mut body = Vec::new();
     match codec::put(&mut body, value) {
-        Ok(()) => AnswerFrame { kind: answer::DONE, body },
+        Ok(()) => AnswerFrame {
+            kind: answer::DONE,
+            body,
+        },
         Err(error) => problem(&Problem::internal("the answer", error.to_string())),
     }
 }
 
 fn problem(problem: &Problem) -> AnswerFrame {
-    AnswerFrame { kind: answer::PROBLEM, body: problem.to_bytes() }
+    AnswerFrame {
+        kind: answer::PROBLEM,
+        body: problem.to_bytes(),
+    }
 }
 
 fn encode_result<T: Serialize>(result: Result<T, Problem>) -> AnswerFrame {
@@ -109,19 +146,33 @@ fn unreadable(what: &str) -> impl FnOnce(CodecError) -> Problem + '_ {
 
 fn invalid_message(what: &str) -> impl FnOnce(String) -> Problem + '_ {
     move |why| {
-        tracing::warn!(what, why, "rejected an invalid Raft message from another node");
+        tracing::warn!(
+            what,
+            why,
+            "rejected an invalid Raft message from another node"
+        );
         Problem::bad_request(what, why)
     }
 }
 
-fn or_internal_error<T, E: std::fmt::Display>(what: &str, result: Result<T, E>) -> Result<T, Problem> {
+fn or_internal_error<T, E: std::fmt::Display>(
+    what: &str,
+    result: Result<T, E>,
+) -> Result<T, Problem> {
     result.map_err(|e| Problem::internal(what, e.to_string()))
 }
 
-fn begin(node: &Arc<Node>, caller: u64, receiving: &mut Option<PartialSnapshot>, frame: Frame) -> AnswerFuture {
+fn begin(
+    node: &Arc<Node>,
+    caller: u64,
+    receiving: &mut Option<PartialSnapshot>,
+    frame: Frame,
+) -> AnswerFuture {
     let Frame { kind, body, .. } = frame;
     match kind {
-        call_kind::SNAPSHOT_BEGIN => return answer_now(PartialSnapshot::begin(&body).map(|begun| *receiving = Some(begun))),
+        call_kind::SNAPSHOT_BEGIN => {
+            return answer_now(PartialSnapshot::begin(&body).map(|begun| *receiving = Some(begun)));
+        }
         call_kind::SNAPSHOT_CHUNK => return answer_now(PartialSnapshot::take(receiving, &body)),
         call_kind::SNAPSHOT_END => {
             let whole = PartialSnapshot::end(receiving.take());
@@ -131,7 +182,10 @@ fn begin(node: &Arc<Node>, caller: u64, receiving: &mut Option<PartialSnapshot>,
         // These calls act on behalf of other principals, so only current members may send them. A
         // removed node may run anywhere by now.
         call_kind::FORWARD | call_kind::READ_INDEX if !membership::is_member(node, caller) => {
-            return answer_now(Err(Problem::unavailable("a call between nodes", format!("node {caller} is not a member of this group"))));
+            return answer_now(Err(Problem::unavailable(
+                "a call between nodes",
+                format!("node {caller} is not a member of this group"),
+            )));
         }
         _ => {}
     }
@@ -141,12 +195,17 @@ fn begin(node: &Arc<Node>, caller: u64, receiving: &mut Option<PartialSnapshot>,
             call_kind::APPEND => encode_result(append(&node, caller, body).await),
             call_kind::VOTE => encode_result(vote(&node, caller, &body).await),
             call_kind::PRE_VOTE => encode_result(pre_vote(&node, caller, &body).await),
-            call_kind::TRANSFER_LEADER => encode_result(transfer_leader(&node, caller, &body).await),
+            call_kind::TRANSFER_LEADER => {
+                encode_result(transfer_leader(&node, caller, &body).await)
+            }
             call_kind::READ_INDEX => encode_result(reads::read_index(&node, "read").await),
             call_kind::MEMBERS => json("members", &membership::view(&node)),
             call_kind::RULE_LEVEL => done(&RuleLevel::NEWEST),
             call_kind::FORWARD => forward(&node, body).await,
-            other => problem(&Problem::bad_request("a call between nodes", format!("unknown frame kind {other}"))),
+            other => problem(&Problem::bad_request(
+                "a call between nodes",
+                format!("unknown frame kind {other}"),
+            )),
         }
     })
 }
@@ -176,7 +235,11 @@ async fn pre_vote(node: &Node, caller: u64, body: &[u8]) -> CallResult<impl Seri
     or_internal_error("pre-vote", node.raft.pre_vote(request).await)
 }
 
-async fn transfer_leader(node: &Node, caller: u64, body: &[u8]) -> CallResult<impl Serialize + use<>> {
+async fn transfer_leader(
+    node: &Node,
+    caller: u64,
+    body: &[u8],
+) -> CallResult<impl Serialize + use<>> {
     let request = codec::decode_exact(body).map_err(unreadable("transfer"))?;
     validate::transfer(caller, &request).map_err(invalid_message("transfer"))?;
     or_internal_error("transfer", node.raft.handle_transfer_leader(request).await)
@@ -186,7 +249,9 @@ async fn transfer_leader(node: &Node, caller: u64, body: &[u8]) -> CallResult<im
 /// of the same CA, so the leader trusts it.
 async fn forward(node: &Node, body: Bytes) -> AnswerFrame {
     let answer = match ForwardedCommand::read(&body) {
-        Ok(ForwardedCommand { principal, encoded }) => writes::propose(node, principal, encoded).await,
+        Ok(ForwardedCommand { principal, encoded }) => {
+            writes::propose(node, principal, encoded).await
+        }
         Err(error) => Err(Problem::bad_request("submit", error.to_string())),
     };
     answer.map_or_else(|e| problem(&e), |answer| json("submit", &answer))
@@ -194,7 +259,10 @@ async fn forward(node: &Node, body: Bytes) -> AnswerFrame {
 
 fn json<T: Serialize>(what: &str, value: &T) -> AnswerFrame {
     match or_internal_error(what, serde_json::to_vec(value)) {
-        Ok(body) => AnswerFrame { kind: answer::DONE, body },
+        Ok(body) => AnswerFrame {
+            kind: answer::DONE,
+            body,
+        },
         Err(error) => problem(&error),
     }
 }
@@ -208,19 +276,34 @@ struct PartialSnapshot {
 
 impl PartialSnapshot {
     fn begin(body: &[u8]) -> CallResult<Self> {
-        let head: SnapshotHeader = serde_json::from_slice(body).map_err(|e| Problem::bad_request("snapshot", e.to_string()))?;
+        let head: SnapshotHeader = serde_json::from_slice(body)
+            .map_err(|e| Problem::bad_request("snapshot", e.to_string()))?;
         if head.len_bytes > SNAPSHOT_MAX_BYTES as u64 {
-            let why = format!("its size of {} bytes exceeds the limit of {SNAPSHOT_MAX_BYTES}", head.len_bytes);
+            let why = format!(
+                "its size of {} bytes exceeds the limit of {SNAPSHOT_MAX_BYTES}",
+                head.len_bytes
+            );
             return Err(Problem::bad_request("snapshot", why));
         }
-        Ok(Self { head, bytes: Vec::new() })
+        Ok(Self {
+            head,
+            bytes: Vec::new(),
+        })
     }
 
     fn take(receiving: &mut Option<Self>, body: &[u8]) -> CallResult<()> {
-        let Some(of) = receiving else { return Err(Problem::bad_request("snapshot", "a chunk arrived before the header")) };
+        let Some(of) = receiving else {
+            return Err(Problem::bad_request(
+                "snapshot",
+                "a chunk arrived before the header",
+            ));
+        };
         if (of.bytes.len() + body.len()) as u64 > of.head.len_bytes {
             *receiving = None;
-            return Err(Problem::bad_request("snapshot", "it is longer than its header declares"));
+            return Err(Problem::bad_request(
+                "snapshot",
+                "it is longer than its header declares",
+            ));
         }
         of.bytes.extend_from_slice(body);
         Ok(())
@@ -232,9 +315,24 @@ impl PartialSnapshot {
     }
 }
 
-async fn install(node: &Node, caller: u64, whole: CallResult<PartialSnapshot>) -> CallResult<impl Serialize + use<>> {
+async fn install(
+    node: &Node,
+    caller: u64,
+    whole: CallResult<PartialSnapshot>,
+) -> CallResult<impl Serialize + use<>> {
     let PartialSnapshot { head, bytes } = whole?;
     validate::snapshot(caller, &head, &bytes).map_err(invalid_message("snapshot"))?;
     let SnapshotHeader { vote, meta, .. } = head;
-    or_internal_error("snapshot", node.raft.install_full_snapshot(vote, Snapshot { meta, snapshot: bytes }).await)
+    or_internal_error(
+        "snapshot",
+        node.raft
+            .install_full_snapshot(
+                vote,
+                Snapshot {
+                    meta,
+                    snapshot: bytes,
+                },
+            )
+            .await,
+    )
 }

@@ -43,27 +43,43 @@ impl Operation {
 
     /// Describes a POST.
     pub(super) fn post<B: JsonSchema, T: JsonSchema>(summary: &'static str) -> Self {
-        Self { method: "post", body: Some(SchemaGenerator::subschema_for::<B>), ..Self::get::<T>(summary) }
+        Self {
+            method: "post",
+            body: Some(SchemaGenerator::subschema_for::<B>),
+            ..Self::get::<T>(summary)
+        }
     }
 
     /// Adds query parameters, one for each field of `Q`.
     pub(super) fn query<Q: JsonSchema>(self) -> Self {
-        Self { query: Some(SchemaGenerator::root_schema_for::<Q>), ..self }
+        Self {
+            query: Some(SchemaGenerator::root_schema_for::<Q>),
+            ..self
+        }
     }
 
     /// Adds a path parameter.
     pub(super) const fn path_parameter(self, name: &'static str) -> Self {
-        Self { path_parameter: Some(name), ..self }
+        Self {
+            path_parameter: Some(name),
+            ..self
+        }
     }
 
     /// Marks the response as plain text.
     pub(super) const fn text(self) -> Self {
-        Self { content: "text/plain", ..self }
+        Self {
+            content: "text/plain",
+            ..self
+        }
     }
 
     /// Marks the response as a binary file.
     pub(super) const fn bytes(self) -> Self {
-        Self { content: "application/octet-stream", ..self }
+        Self {
+            content: "application/octet-stream",
+            ..self
+        }
     }
 
     /// Lists the error statuses that the call can return.
@@ -90,9 +106,11 @@ impl Operation {
                 json!({ "description": describe_status(*status), "content": content(problem, "application/json") }),
             );
         }
-        let mut operation = json!({ "summary": self.summary, "parameters": parameters, "responses": responses });
+        let mut operation =
+            json!({ "summary": self.summary, "parameters": parameters, "responses": responses });
         if let Some(body) = self.body {
-            operation["requestBody"] = json!({ "required": true, "content": content(body(schemas), "application/json") });
+            operation["requestBody"] =
+                json!({ "required": true, "content": content(body(schemas), "application/json") });
         }
         operation
     }
@@ -100,8 +118,15 @@ impl Operation {
 
 /// Turns the fields of a query type into OpenAPI parameters.
 fn query_parameters(schema: &Value) -> Vec<Value> {
-    let required = |name: &str| schema["required"].as_array().is_some_and(|all| all.iter().any(|r| r == name));
-    let fields = schema["properties"].as_object().cloned().unwrap_or_default();
+    let required = |name: &str| {
+        schema["required"]
+            .as_array()
+            .is_some_and(|all| all.iter().any(|r| r == name))
+    };
+    let fields = schema["properties"]
+        .as_object()
+        .cloned()
+        .unwrap_or_default();
     fields.into_iter().map(|(name, of)| json!({ "required": required(&name), "name": name, "in": "query", "schema": of })).collect()
 }
 
@@ -128,7 +153,9 @@ pub(super) struct DocumentedRoute {
 
 /// Builds the router that serves the described routes.
 pub(super) fn router(routes: Vec<DocumentedRoute>) -> Router<Arc<Node>> {
-    routes.into_iter().fold(Router::new(), |router, route| router.route(route.path, route.handler))
+    routes.into_iter().fold(Router::new(), |router, route| {
+        router.route(route.path, route.handler)
+    })
 }
 
 /// Builds the OpenAPI document of the described routes.
@@ -139,7 +166,10 @@ pub(super) fn describe(routes: &[DocumentedRoute]) -> Value {
     });
     let mut schemas = settings.into_generator();
     let mut paths = Map::new();
-    for DocumentedRoute { path, operation, .. } in routes {
+    for DocumentedRoute {
+        path, operation, ..
+    } in routes
+    {
         let described = operation.describe(&mut schemas);
         let methods = paths.entry(*path).or_insert_with(|| json!({}));
         methods[operation.method] = described;

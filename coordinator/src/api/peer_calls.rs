@@ -15,16 +15,33 @@ use std::time::Duration;
 /// Calls to another node, mostly to the leader. The simulation implements this trait too.
 pub trait PeerCalls: Clone + Send + Sync + 'static {
     /// Asks the leader for the log index that a linearizable read must wait for.
-    fn read_index(&self, leader: u64, timeout: Duration) -> impl Future<Output = Result<ReadIndex, Problem>> + Send;
+    fn read_index(
+        &self,
+        leader: u64,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<ReadIndex, Problem>> + Send;
 
     /// Asks a node for its view of the members.
-    fn members(&self, node: u64, timeout: Duration) -> impl Future<Output = Result<MembersView, Problem>> + Send;
+    fn members(
+        &self,
+        node: u64,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<MembersView, Problem>> + Send;
 
     /// Asks a node for the newest rule level that it supports.
-    fn rule_level(&self, node: u64, timeout: Duration) -> impl Future<Output = Result<RuleLevel, Problem>> + Send;
+    fn rule_level(
+        &self,
+        node: u64,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<RuleLevel, Problem>> + Send;
 
     /// Forwards a client's command to the leader.
-    fn forward(&self, leader: u64, command: &ForwardedCommand, timeout: Duration) -> impl Future<Output = Result<Answer, Problem>> + Send;
+    fn forward(
+        &self,
+        leader: u64,
+        command: &ForwardedCommand,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Answer, Problem>> + Send;
 }
 
 fn frame_of(what: &str, answer: Result<network::Answer, CallError>) -> Result<Frame, Problem> {
@@ -37,26 +54,48 @@ fn frame_of(what: &str, answer: Result<network::Answer, CallError>) -> Result<Fr
 
 impl PeerCalls for Peers {
     async fn read_index(&self, leader: u64, timeout: Duration) -> Result<ReadIndex, Problem> {
-        let frame = frame_of("read", self.call(leader, call_kind::READ_INDEX, &[], timeout).await)?;
+        let frame = frame_of(
+            "read",
+            self.call(leader, call_kind::READ_INDEX, &[], timeout).await,
+        )?;
         codec::decode_exact(&frame.body).map_err(|e| Problem::unavailable("read", e.to_string()))
     }
 
     async fn members(&self, node: u64, timeout: Duration) -> Result<MembersView, Problem> {
-        let frame = frame_of("members", self.call(node, call_kind::MEMBERS, &[], timeout).await)?;
-        serde_json::from_slice(&frame.body).map_err(|e| Problem::unavailable("members", e.to_string()))
+        let frame = frame_of(
+            "members",
+            self.call(node, call_kind::MEMBERS, &[], timeout).await,
+        )?;
+        serde_json::from_slice(&frame.body)
+            .map_err(|e| Problem::unavailable("members", e.to_string()))
     }
 
     async fn rule_level(&self, node: u64, timeout: Duration) -> Result<RuleLevel, Problem> {
-        let frame = frame_of("rule level", self.call(node, call_kind::RULE_LEVEL, &[], timeout).await)?;
-        codec::decode_exact(&frame.body).map_err(|e| Problem::unavailable("rule level", e.to_string()))
+        let frame = frame_of(
+            "rule level",
+            self.call(node, call_kind::RULE_LEVEL, &[], timeout).await,
+        )?;
+        codec::decode_exact(&frame.body)
+            .map_err(|e| Problem::unavailable("rule level", e.to_string()))
     }
 
-    async fn forward(&self, leader: u64, command: &ForwardedCommand, timeout: Duration) -> Result<Answer, Problem> {
+    async fn forward(
+        &self,
+        leader: u64,
+        command: &ForwardedCommand,
+        timeout: Duration,
+    ) -> Result<Answer, Problem> {
         let ForwardedCommand { principal, encoded } = command;
-        let header = postcard::to_stdvec(&ForwardHeader { principal: principal.clone() });
+        let header = postcard::to_stdvec(&ForwardHeader {
+            principal: principal.clone(),
+        });
         let mut body = header.map_err(|e| Problem::internal("submit", e.to_string()))?;
         body.extend_from_slice(encoded.text());
-        let frame = frame_of("submit", self.call(leader, call_kind::FORWARD, &body, timeout).await)?;
-        serde_json::from_slice(&frame.body).map_err(|e| Problem::unavailable("submit", e.to_string()))
+        let frame = frame_of(
+            "submit",
+            self.call(leader, call_kind::FORWARD, &body, timeout).await,
+        )?;
+        serde_json::from_slice(&frame.body)
+            .map_err(|e| Problem::unavailable("submit", e.to_string()))
     }
 }

@@ -27,19 +27,30 @@ pub async fn linearize<C: Host>(node: &Node<C>, what: &str) -> Result<(), Proble
             Some(leader) if leader == node.id => read_index(node, what).await?.log_id.index,
             Some(leader) => {
                 let answer = node.peers.read_index(leader, READ_TIMEOUT).await;
-                answer.map_err(|e| Problem::unavailable(what, e.why))?.log_id.index
+                answer
+                    .map_err(|e| Problem::unavailable(what, e.why))?
+                    .log_id
+                    .index
             }
             None => return Err(node.no_leader(what)),
         };
         if is_planted(Fault::ReadBeforeApplied) {
             return Ok(());
         }
-        let wait = node.raft.wait(Some(READ_TIMEOUT)).applied_index_at_least(Some(index), "a read").await;
-        wait.map(|_| ()).map_err(|e| Problem::unavailable(what, e.to_string()))
+        let wait = node
+            .raft
+            .wait(Some(READ_TIMEOUT))
+            .applied_index_at_least(Some(index), "a read")
+            .await;
+        wait.map(|_| ())
+            .map_err(|e| Problem::unavailable(what, e.to_string()))
     };
-    C::timeout(READ_TIMEOUT, work)
-        .await
-        .unwrap_or_else(|_| Err(Problem::unavailable(what, "no quorum confirmed the leader within the deadline")))
+    C::timeout(READ_TIMEOUT, work).await.unwrap_or_else(|_| {
+        Err(Problem::unavailable(
+            what,
+            "no quorum confirmed the leader within the deadline",
+        ))
+    })
 }
 
 /// Runs on the leader: a quorum confirms that it still leads (ReadIndex). This does not rely on
@@ -48,8 +59,14 @@ pub async fn linearize<C: Host>(node: &Node<C>, what: &str) -> Result<(), Proble
 /// # Errors
 /// Returns `unavailable` if this node is not the leader.
 pub async fn read_index<C: Host>(node: &Node<C>, what: &str) -> Result<ReadIndex, Problem> {
-    let (read, _) = node.raft.get_read_log_id(ReadPolicy::ReadIndex).await.map_err(|e| Problem::unavailable(what, e.to_string()))?;
-    Ok(ReadIndex { log_id: *read.log_id() })
+    let (read, _) = node
+        .raft
+        .get_read_log_id(ReadPolicy::ReadIndex)
+        .await
+        .map_err(|e| Problem::unavailable(what, e.to_string()))?;
+    Ok(ReadIndex {
+        log_id: *read.log_id(),
+    })
 }
 
 /// Returns the ledger's changes after `revision`, in order and without gaps. Waits for the first
@@ -57,7 +74,12 @@ pub async fn read_index<C: Host>(node: &Node<C>, what: &str) -> Result<ReadIndex
 ///
 /// # Errors
 /// Same as [`linearize`].
-pub async fn watch<C: Host>(node: &Node<C>, principal: &Principal, revision: u64, wait: Duration) -> Result<WatchPage, Problem> {
+pub async fn watch<C: Host>(
+    node: &Node<C>,
+    principal: &Principal,
+    revision: u64,
+    wait: Duration,
+) -> Result<WatchPage, Problem> {
     let deadline = C::now() + wait;
     let mut revisions = node.machine.revisions();
     // Without this check, a node cut off from the group would let its watchers wait without an
@@ -85,13 +107,29 @@ fn page<C: Host>(node: &Node<C>, principal: &Principal, revision: u64) -> WatchP
         let (changes, compacted) = state.changes_after(revision, PAGE_MAX);
         let permit_of = |entry: &LedgerEntry| match principal {
             Principal::Actuator(cluster) if entry.state == EntryState::Permitted => {
-                picket_state_machine::permit_for(state, &entry.id, &node.signing_key).filter(|p| &p.body.cluster == cluster)
+                picket_state_machine::permit_for(state, &entry.id, &node.signing_key)
+                    .filter(|p| &p.body.cluster == cluster)
             }
             _ => None,
         };
-        let changes: Vec<_> =
-            changes.into_iter().map(|(revision, entry)| LedgerChange { revision, permit: permit_of(&entry), entry }).collect();
-        let next = if compacted { state.revision() } else { changes.last().map_or(revision, |c| c.revision) };
-        WatchPage { changes, revision: next, compacted, now: Some(state.now()) }
+        let changes: Vec<_> = changes
+            .into_iter()
+            .map(|(revision, entry)| LedgerChange {
+                revision,
+                permit: permit_of(&entry),
+                entry,
+            })
+            .collect();
+        let next = if compacted {
+            state.revision()
+        } else {
+            changes.last().map_or(revision, |c| c.revision)
+        };
+        WatchPage {
+            changes,
+            revision: next,
+            compacted,
+            now: Some(state.now()),
+        }
     })
 }

@@ -36,16 +36,30 @@ impl RuleCache {
     /// # Errors
     /// Returns an error if the rules of a new policy cannot be parsed, or if a client sends
     /// `ProposeRuled`, which only the leader may write.
-    pub(super) fn prepare<C: Host>(&self, machine: &Machine<C>, encoded: EncodedRequest) -> Result<EncodedRequest, Problem> {
-        let Request { request_id, command } = encoded.request();
+    pub(super) fn prepare<C: Host>(
+        &self,
+        machine: &Machine<C>,
+        encoded: EncodedRequest,
+    ) -> Result<EncodedRequest, Problem> {
+        let Request {
+            request_id,
+            command,
+        } = encoded.request();
         match command {
-            Command::ProposeRuled { .. } => {
-                Err(Problem::bad_request(WHAT, "only the leader may record the result of the rules; send `propose` instead"))
-            }
+            Command::ProposeRuled { .. } => Err(Problem::bad_request(
+                WHAT,
+                "only the leader may record the result of the rules; send `propose` instead",
+            )),
             Command::SetPolicy { policy } => check(policy).map(|()| encoded),
             Command::Propose { proposal } => {
-                let command = Command::ProposeRuled { proposal: proposal.clone(), ruled: Box::new(self.evaluate(machine, proposal)) };
-                let request = Request { request_id: request_id.clone(), command };
+                let command = Command::ProposeRuled {
+                    proposal: proposal.clone(),
+                    ruled: Box::new(self.evaluate(machine, proposal)),
+                };
+                let request = Request {
+                    request_id: request_id.clone(),
+                    command,
+                };
                 EncodedRequest::new(&request).map_err(|e| Problem::bad_request(WHAT, e.to_string()))
             }
             _ => Ok(encoded),
@@ -55,26 +69,47 @@ impl RuleCache {
     fn evaluate<C: Host>(&self, machine: &Machine<C>, proposal: &Proposal) -> Ruled {
         let (question, policy_version, rules) = machine.read(|state| {
             let (version, rules) = state.rules(proposal.agent);
-            (rule_question(state, proposal), version, rules.map(ToOwned::to_owned))
+            (
+                rule_question(state, proposal),
+                version,
+                rules.map(ToOwned::to_owned),
+            )
         });
         let answer = rules.map(|rules| self.ask(&rules, policy_version, &question));
-        Ruled { question, policy_version, answer }
+        Ruled {
+            question,
+            policy_version,
+            answer,
+        }
     }
 
     fn ask(&self, rules: &str, version: u64, question: &RuleQuestion) -> RuleAnswer {
         let set = {
             let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
             if read.version != version {
-                *read = ParsedRules { version, sets: BTreeMap::new() };
+                *read = ParsedRules {
+                    version,
+                    sets: BTreeMap::new(),
+                };
             }
             let set = read.sets.entry(question.agent);
-            set.or_insert_with(|| RuleSet::read(rules, version).map(Arc::new).map_err(|e| e.to_string())).clone()
+            set.or_insert_with(|| {
+                RuleSet::read(rules, version)
+                    .map(Arc::new)
+                    .map_err(|e| e.to_string())
+            })
+            .clone()
         };
         match set {
             Ok(set) => set.ask(question),
             // The rules were parsed when they were set, but a newer release may parse them
             // differently. Deny in that case.
-            Err(why) => RuleAnswer { policy_version: version, allowed: false, by: Vec::new(), errors: vec![why] },
+            Err(why) => RuleAnswer {
+                policy_version: version,
+                allowed: false,
+                by: Vec::new(),
+                errors: vec![why],
+            },
         }
     }
 }
@@ -82,7 +117,8 @@ impl RuleCache {
 /// Rejects a policy whose rules cannot be parsed.
 fn check(policy: &Policy) -> Result<(), Problem> {
     for (agent, rules) in &policy.rules {
-        RuleSet::read(rules, policy.version).map_err(|e| Problem::bad_request("policy", format!("the rules of {agent}: {e}")))?;
+        RuleSet::read(rules, policy.version)
+            .map_err(|e| Problem::bad_request("policy", format!("the rules of {agent}: {e}")))?;
     }
     Ok(())
 }

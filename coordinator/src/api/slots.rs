@@ -26,13 +26,20 @@ impl ConnectionSlots {
     pub(super) fn take(&self, caller: &Principal) -> Option<ConnectionSlot> {
         let is_node = |who: &Principal| matches!(who, Principal::Node(_));
         let mut taken = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let of_clients: usize = taken.iter().filter(|(who, _)| !is_node(who)).map(|(_, count)| count).sum();
+        let of_clients: usize = taken
+            .iter()
+            .filter(|(who, _)| !is_node(who))
+            .map(|(_, count)| count)
+            .sum();
         let of_one = taken.get(caller).copied().unwrap_or(0);
         if of_one >= PER_CALLER_MAX || (!is_node(caller) && of_clients >= ALL_CLIENTS_MAX) {
             return None;
         }
         taken.insert(caller.clone(), of_one + 1);
-        Some(ConnectionSlot { slots: self.clone(), caller: caller.clone() })
+        Some(ConnectionSlot {
+            slots: self.clone(),
+            caller: caller.clone(),
+        })
     }
 }
 
@@ -59,18 +66,28 @@ mod tests {
     #[test]
     fn one_caller_cannot_take_all_slots() {
         let slots = ConnectionSlots::default();
-        let held: Vec<_> = (0..PER_CALLER_MAX).map(|_| slots.take(&person(0)).unwrap()).collect();
+        let held: Vec<_> = (0..PER_CALLER_MAX)
+            .map(|_| slots.take(&person(0)).unwrap())
+            .collect();
         assert!(slots.take(&person(0)).is_none());
         assert!(slots.take(&person(1)).is_some());
         drop(held);
-        assert!(slots.take(&person(0)).is_some(), "a released slot is free again");
-        assert!(slots.0.lock().unwrap().is_empty(), "disconnected callers are forgotten");
+        assert!(
+            slots.take(&person(0)).is_some(),
+            "a released slot is free again"
+        );
+        assert!(
+            slots.0.lock().unwrap().is_empty(),
+            "disconnected callers are forgotten"
+        );
     }
 
     #[test]
     fn clients_cannot_lock_out_nodes() {
         let slots = ConnectionSlots::default();
-        let held: Vec<_> = (0..ALL_CLIENTS_MAX).map(|n| slots.take(&person(n)).unwrap()).collect();
+        let held: Vec<_> = (0..ALL_CLIENTS_MAX)
+            .map(|n| slots.take(&person(n)).unwrap())
+            .collect();
         assert!(slots.take(&person(ALL_CLIENTS_MAX)).is_none());
         assert!(slots.take(&Principal::Node(2)).is_some());
         drop(held);

@@ -25,18 +25,31 @@ pub(super) async fn handle_submit(node: &Node, principal: Principal, text: Bytes
         Ok(_) => "answered",
         Err(_) => "failed",
     };
-    metrics::counter!("picket_coordinator_submits_total", "by" => by, "result" => result).increment(1);
-    SubmitResult { answer, leader: other_leader_address(node) }
+    metrics::counter!("picket_coordinator_submits_total", "by" => by, "result" => result)
+        .increment(1);
+    SubmitResult {
+        answer,
+        leader: other_leader_address(node),
+    }
 }
 
 async fn execute(node: &Node, principal: Principal, text: Bytes) -> Result<Answer, Problem> {
-    let _slot = node.calls.try_acquire().map_err(|_| Problem::full("submit"))?;
-    let encoded = EncodedRequest::read(text).map_err(|e| Problem::bad_request("submit", e.to_string()))?;
+    let _slot = node
+        .calls
+        .try_acquire()
+        .map_err(|_| Problem::full("submit"))?;
+    let encoded =
+        EncodedRequest::read(text).map_err(|e| Problem::bad_request("submit", e.to_string()))?;
     writes::submit(node, principal, encoded).await
 }
 
 fn other_leader_address(node: &Node) -> Option<String> {
-    let leader = node.raft.metrics().borrow_watched().current_leader.filter(|leader| *leader != node.id)?;
+    let leader = node
+        .raft
+        .metrics()
+        .borrow_watched()
+        .current_leader
+        .filter(|leader| *leader != node.id)?;
     Some(node.peers.address_of(leader)?.to_string())
 }
 

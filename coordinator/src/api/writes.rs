@@ -24,7 +24,11 @@ const LEADER_WAIT: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// The [`Problem`]'s status tells whether the command may have been applied.
-pub async fn submit<C: Host>(node: &Node<C>, principal: Principal, encoded: EncodedRequest) -> Result<Answer, Problem> {
+pub async fn submit<C: Host>(
+    node: &Node<C>,
+    principal: Principal,
+    encoded: EncodedRequest,
+) -> Result<Answer, Problem> {
     if node.leader().await == Some(node.id) {
         propose(node, principal, encoded).await
     } else {
@@ -32,7 +36,11 @@ pub async fn submit<C: Host>(node: &Node<C>, principal: Principal, encoded: Enco
     }
 }
 
-async fn forward_to_leader<C: Host>(node: &Node<C>, principal: Principal, encoded: EncodedRequest) -> Result<Answer, Problem> {
+async fn forward_to_leader<C: Host>(
+    node: &Node<C>,
+    principal: Principal,
+    encoded: EncodedRequest,
+) -> Result<Answer, Problem> {
     let until = C::now() + LEADER_WAIT;
     let mut failed = None;
     loop {
@@ -43,12 +51,25 @@ async fn forward_to_leader<C: Host>(node: &Node<C>, principal: Principal, encode
         if id == node.id {
             return propose(node, principal, encoded).await;
         }
-        let passed_on = if is_planted(Fault::ForwardedUnderNewId) { under_new_id(&encoded) } else { encoded.clone() };
-        let forwarded = ForwardedCommand { principal: principal.clone(), encoded: passed_on };
-        match node.peers.forward(id, &forwarded, SUBMIT_TIMEOUT + Duration::from_millis(500)).await {
+        let passed_on = if is_planted(Fault::ForwardedUnderNewId) {
+            under_new_id(&encoded)
+        } else {
+            encoded.clone()
+        };
+        let forwarded = ForwardedCommand {
+            principal: principal.clone(),
+            encoded: passed_on,
+        };
+        match node
+            .peers
+            .forward(id, &forwarded, SUBMIT_TIMEOUT + Duration::from_millis(500))
+            .await
+        {
             // The leader failed or lost leadership. It may have committed the command, so retry
             // with the same request id: the state machine applies it only once.
-            Err(problem) if problem.is_unavailable() && C::now() < until => failed = Some((term, problem)),
+            Err(problem) if problem.is_unavailable() && C::now() < until => {
+                failed = Some((term, problem))
+            }
             answer => return answer,
         }
     }
@@ -61,12 +82,24 @@ struct Leader {
 
 /// Waits until `until` for a leader of any term except `not`. Returns `None` if there is none by
 /// then, or if this node was removed.
-async fn next_leader<C: Host>(node: &Node<C>, not: Option<u64>, until: InstantOf<C>) -> Option<Leader> {
+async fn next_leader<C: Host>(
+    node: &Node<C>,
+    not: Option<u64>,
+    until: InstantOf<C>,
+) -> Option<Leader> {
     node.removed.get().is_none().then_some(())?;
     let left = until.saturating_duration_since(C::now());
     let leads = |m: &RaftMetrics<C>| m.current_leader.is_some() && not != Some(m.current_term);
-    let found = node.raft.wait(Some(left)).metrics(leads, "a leader").await.ok()?;
-    Some(Leader { id: found.current_leader?, term: found.current_term })
+    let found = node
+        .raft
+        .wait(Some(left))
+        .metrics(leads, "a leader")
+        .await
+        .ok()?;
+    Some(Leader {
+        id: found.current_leader?,
+        term: found.current_term,
+    })
 }
 
 /// Proposes a command as the leader. Any other node returns `unavailable`; a forwarded command is
@@ -74,29 +107,51 @@ async fn next_leader<C: Host>(node: &Node<C>, not: Option<u64>, until: InstantOf
 ///
 /// # Errors
 /// Same as [`submit`].
-pub async fn propose<C: Host>(node: &Node<C>, principal: Principal, encoded: EncodedRequest) -> Result<Answer, Problem> {
+pub async fn propose<C: Host>(
+    node: &Node<C>,
+    principal: Principal,
+    encoded: EncodedRequest,
+) -> Result<Answer, Problem> {
     if RuleLevel::of(&encoded.request().command) > node.machine.read(|state| state.rule_level()) {
-        return Err(Problem::bad_request(WHAT, "a node of this group does not support this command yet"));
+        return Err(Problem::bad_request(
+            WHAT,
+            "a node of this group does not support this command yet",
+        ));
     }
     let encoded = node.rules.prepare(&node.machine, encoded)?;
-    let proposed = node.to_log_command(principal, encoded).map_err(|e| Problem::internal(WHAT, e.to_string()))?;
+    let proposed = node
+        .to_log_command(principal, encoded)
+        .map_err(|e| Problem::internal(WHAT, e.to_string()))?;
     if is_planted(Fault::AnsweredBeforeCommit) {
         return answer_early(node, proposed);
     }
-    let committed = C::timeout(SUBMIT_TIMEOUT, node.raft.client_write(proposed)).await.map_err(|_| Problem::timeout(WHAT))?;
+    let committed = C::timeout(SUBMIT_TIMEOUT, node.raft.client_write(proposed))
+        .await
+        .map_err(|_| Problem::timeout(WHAT))?;
     match committed {
         Ok(response) => match response.data {
             Effect::Replied(reply) if reply.is_from_a_deposed_leader() => {
-                Err(Problem::unavailable(WHAT, "the term changed while this node was proposing the command; it was not applied"))
+                Err(Problem::unavailable(
+                    WHAT,
+                    "the term changed while this node was proposing the command; it was not \
+                     applied",
+                ))
             }
-            Effect::Replied(reply) => Ok(node.machine.read(|state| picket_state_machine::sign_answer(state, &reply, &node.signing_key))),
-            Effect::Nothing => Err(Problem::internal(WHAT, "the command was applied without a reply")),
+            Effect::Replied(reply) => Ok(node
+                .machine
+                .read(|state| picket_state_machine::sign_answer(state, &reply, &node.signing_key))),
+            Effect::Nothing => Err(Problem::internal(
+                WHAT,
+                "the command was applied without a reply",
+            )),
         },
-        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
-            Err(Problem::unavailable(WHAT, "this node is not the leader any more"))
-        }
+        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(
+            Problem::unavailable(WHAT, "this node is not the leader any more"),
+        ),
         // The next leader may still commit it.
-        Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => Err(Problem::timeout(WHAT)),
+        Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
+            Err(Problem::timeout(WHAT))
+        }
         Err(error) => Err(Problem::unavailable(WHAT, error.to_string())),
     }
 }
@@ -104,12 +159,18 @@ pub async fn propose<C: Host>(node: &Node<C>, principal: Principal, encoded: Enc
 /// Implements `Fault::AnsweredBeforeCommit`: answers from this node's state while the command is
 /// still being replicated.
 fn answer_early<C: Host>(node: &Node<C>, proposed: LogCommand) -> Result<Answer, Problem> {
-    let (command, at) = proposed.read().map_err(|e| Problem::internal(WHAT, e.to_string()))?;
+    let (command, at) = proposed
+        .read()
+        .map_err(|e| Problem::internal(WHAT, e.to_string()))?;
     let mut state = node.machine.read(Clone::clone);
     let reply = picket_state_machine::apply(&mut state, &command, at).answer;
     let raft = node.raft.clone();
     let _writing = C::spawn(async move { drop(raft.client_write(proposed).await) });
-    Ok(picket_state_machine::sign_answer(&state, &reply, &node.signing_key))
+    Ok(picket_state_machine::sign_answer(
+        &state,
+        &reply,
+        &node.signing_key,
+    ))
 }
 
 /// Implements `Fault::ForwardedUnderNewId`.

@@ -87,14 +87,25 @@ pub enum BackupError {
 
 impl BackupError {
     fn io(path: &Path) -> impl FnOnce(io::Error) -> Self + '_ {
-        move |error| Self::Io { path: path.to_owned(), error }
+        move |error| Self::Io {
+            path: path.to_owned(),
+            error,
+        }
     }
 }
 
 impl Backup {
     #[must_use]
     pub fn new(metadata: BackupMetadata, state: Vec<u8>) -> Self {
-        let BackupMetadata { cluster_id, permit_key, taken_at, taken_by, node, revision, restore_epoch } = metadata;
+        let BackupMetadata {
+            cluster_id,
+            permit_key,
+            taken_at,
+            taken_by,
+            node,
+            revision,
+            restore_epoch,
+        } = metadata;
         let (state_bytes, state_sha256) = (state.len() as u64, hex::encode(Sha256::digest(&state)));
         let head = Header {
             format: FORMAT.to_owned(),
@@ -117,7 +128,9 @@ impl Backup {
     /// # Errors
     /// Returns an error if the header cannot be serialised.
     pub fn to_bytes(&self) -> Result<Vec<u8>, serde_json::Error> {
-        let mut out = Vec::with_capacity(self.state.len() + self.state.len() / CHUNK_BYTES * record::HEADER_BYTES + 4096);
+        let mut out = Vec::with_capacity(
+            self.state.len() + self.state.len() / CHUNK_BYTES * record::HEADER_BYTES + 4096,
+        );
         record::encode(&mut out, 0, 0, &serde_json::to_vec(&self.head)?);
         for (chunk, index) in self.state.chunks(CHUNK_BYTES).zip(1..) {
             record::encode(&mut out, 0, index, chunk);
@@ -130,19 +143,30 @@ impl Backup {
     /// # Errors
     /// `Damaged` with the offset, or `Unsupported` if this is not a backup file.
     pub fn from_bytes(path: &Path, bytes: &[u8]) -> Result<Self, BackupError> {
-        let damaged = |offset: usize, why: &str| BackupError::Damaged { path: path.to_owned(), offset: offset as u64, why: why.to_owned() };
-        let unsupported = |why: String| BackupError::Unsupported { path: path.to_owned(), why };
+        let damaged = |offset: usize, why: &str| BackupError::Damaged {
+            path: path.to_owned(),
+            offset: offset as u64,
+            why: why.to_owned(),
+        };
+        let unsupported = |why: String| BackupError::Unsupported {
+            path: path.to_owned(),
+            why,
+        };
         if !record::starts_with_magic(bytes) {
-            return Err(unsupported("it does not start with the magic bytes of a backup".to_owned()));
+            return Err(unsupported(
+                "it does not start with the magic bytes of a backup".to_owned(),
+            ));
         }
         let first = record::decode(bytes).map_err(|why| damaged(0, why))?;
-        let value: serde_json::Value = serde_json::from_slice(first.payload).map_err(|_| unsupported("it has no header".to_owned()))?;
+        let value: serde_json::Value = serde_json::from_slice(first.payload)
+            .map_err(|_| unsupported("it has no header".to_owned()))?;
         if value["format"] != FORMAT {
             return Err(unsupported("its header names another format".to_owned()));
         }
         if value["version"] != VERSION {
             return Err(unsupported(format!(
-                "it has format version {}, expected {VERSION}: use the release of picket that wrote it",
+                "it has format version {}, expected {VERSION}: use the release of picket that \
+                 wrote it",
                 value["version"]
             )));
         }
@@ -155,7 +179,10 @@ impl Backup {
             }
             let chunk = record::decode(&bytes[at..]).map_err(|why| damaged(at, why))?;
             if chunk.index != index {
-                return Err(damaged(at, &format!("found chunk {}, expected chunk {index}", chunk.index)));
+                return Err(damaged(
+                    at,
+                    &format!("found chunk {}, expected chunk {index}", chunk.index),
+                ));
             }
             state.extend_from_slice(chunk.payload);
             at += chunk.len_bytes();
@@ -163,8 +190,13 @@ impl Backup {
         if at != bytes.len() {
             return Err(damaged(at, "unexpected data after the last chunk"));
         }
-        if state.len() as u64 != head.state_bytes || hex::encode(Sha256::digest(&state)) != head.state_sha256 {
-            return Err(damaged(0, "the state does not match the digest in the header"));
+        if state.len() as u64 != head.state_bytes
+            || hex::encode(Sha256::digest(&state)) != head.state_sha256
+        {
+            return Err(damaged(
+                0,
+                "the state does not match the digest in the header",
+            ));
         }
         Ok(Self { head, state })
     }
@@ -175,7 +207,10 @@ pub fn read(path: &Path) -> Result<Backup, BackupError> {
     let length = fs::metadata(path).map_err(BackupError::io(path))?.len();
     if length > FILE_MAX_BYTES {
         let why = format!("its size of {length} bytes exceeds the limit of {FILE_MAX_BYTES}");
-        return Err(BackupError::Unsupported { path: path.to_owned(), why });
+        return Err(BackupError::Unsupported {
+            path: path.to_owned(),
+            why,
+        });
     }
     Backup::from_bytes(path, &fs::read(path).map_err(BackupError::io(path))?)
 }
@@ -188,10 +223,17 @@ pub fn save(path: &Path, bytes: &[u8]) -> Result<(), BackupError> {
     temporary.push(".part");
     let temporary = PathBuf::from(temporary);
     let mut file = File::create(&temporary).map_err(BackupError::io(&temporary))?;
-    file.write_all(bytes).and_then(|()| file.sync_all()).map_err(BackupError::io(&temporary))?;
+    file.write_all(bytes)
+        .and_then(|()| file.sync_all())
+        .map_err(BackupError::io(&temporary))?;
     fs::rename(&temporary, path).map_err(BackupError::io(path))?;
-    let folder = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(BackupError::io(folder))
+    let folder = path
+        .parent()
+        .filter(|p| !p.as_os_str().is_empty())
+        .unwrap_or_else(|| Path::new("."));
+    File::open(folder)
+        .and_then(|folder| folder.sync_all())
+        .map_err(BackupError::io(folder))
 }
 
 #[cfg(test)]
@@ -208,7 +250,10 @@ mod tests {
             revision: 9,
             restore_epoch: 1,
         };
-        Backup::new(metadata, (0..state_bytes).map(|i| (i % 251) as u8).collect())
+        Backup::new(
+            metadata,
+            (0..state_bytes).map(|i| (i % 251) as u8).collect(),
+        )
     }
 
     fn parse(bytes: &[u8]) -> Result<Backup, BackupError> {
@@ -217,9 +262,20 @@ mod tests {
 
     #[test]
     fn round_trips_any_length() {
-        for length in [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, 3 * CHUNK_BYTES] {
+        for length in [
+            0,
+            1,
+            CHUNK_BYTES - 1,
+            CHUNK_BYTES,
+            CHUNK_BYTES + 1,
+            3 * CHUNK_BYTES,
+        ] {
             let whole = backup(length);
-            assert_eq!(parse(&whole.to_bytes().unwrap()).unwrap(), whole, "{length}");
+            assert_eq!(
+                parse(&whole.to_bytes().unwrap()).unwrap(),
+                whole,
+                "{length}"
+            );
         }
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("backup");
@@ -227,7 +283,11 @@ mod tests {
             save(&path, &backup(length).to_bytes().unwrap()).unwrap();
             assert_eq!(read(&path).unwrap(), backup(length));
         }
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "no temporary file is left");
+        assert_eq!(
+            fs::read_dir(dir.path()).unwrap().count(),
+            1,
+            "no temporary file is left"
+        );
     }
 
     #[test]
@@ -235,18 +295,31 @@ mod tests {
         let bytes = backup(2 * CHUNK_BYTES + 77).to_bytes().unwrap();
         let head_end = record::decode(&bytes).unwrap().len_bytes();
         let second = head_end + record::HEADER_BYTES + CHUNK_BYTES;
-        for at in (4..bytes.len()).step_by(9_973).chain([4, head_end, second, bytes.len() - 1]) {
+        for at in (4..bytes.len())
+            .step_by(9_973)
+            .chain([4, head_end, second, bytes.len() - 1])
+        {
             let mut changed = bytes.clone();
             changed[at] ^= 1;
-            let Err(BackupError::Damaged { offset, .. }) = parse(&changed) else { panic!("byte {at}") };
-            assert!(offset as usize <= at && at - offset as usize <= record::HEADER_BYTES + CHUNK_BYTES, "byte {at}: {offset}");
+            let Err(BackupError::Damaged { offset, .. }) = parse(&changed) else {
+                panic!("byte {at}")
+            };
+            assert!(
+                offset as usize <= at && at - offset as usize <= record::HEADER_BYTES + CHUNK_BYTES,
+                "byte {at}: {offset}"
+            );
         }
         for length in [4, 50, head_end, second - 1, second, bytes.len() - 1] {
-            assert!(matches!(parse(&bytes[..length]), Err(BackupError::Damaged { .. })), "{length} bytes of it");
+            assert!(
+                matches!(parse(&bytes[..length]), Err(BackupError::Damaged { .. })),
+                "{length} bytes of it"
+            );
         }
         let mut longer = bytes.clone();
         longer.push(0);
-        let Err(BackupError::Damaged { offset, .. }) = parse(&longer) else { panic!() };
+        let Err(BackupError::Damaged { offset, .. }) = parse(&longer) else {
+            panic!()
+        };
         assert_eq!(offset as usize, bytes.len());
         // Mix in chunks of another backup.
         let mut mixed = bytes[..second].to_vec();
@@ -256,14 +329,18 @@ mod tests {
 
     #[test]
     fn distinguishes_other_files_from_damaged_backups() {
-        let unsupported = |bytes: &[u8]| matches!(parse(bytes), Err(BackupError::Unsupported { .. }));
+        let unsupported =
+            |bytes: &[u8]| matches!(parse(bytes), Err(BackupError::Unsupported { .. }));
         assert!(unsupported(b"") && unsupported(b"PK") && unsupported(b"{\"some\":\"json\"}"));
         let record_of = |payload: &[u8]| {
             let mut out = Vec::new();
             record::encode(&mut out, 0, 0, payload);
             out
         };
-        assert!(unsupported(&record_of(b"an entry of the log")) && unsupported(&record_of(br#"{"format":"other"}"#)));
+        assert!(
+            unsupported(&record_of(b"an entry of the log"))
+                && unsupported(&record_of(br#"{"format":"other"}"#))
+        );
         let later = parse(&record_of(br#"{"format":"picket-backup","version":2}"#)).unwrap_err();
         assert!(later.to_string().contains("version 2"), "{later}");
     }

@@ -77,47 +77,72 @@ pub enum RestoreGroupError {
 pub fn restore(backup: Backup, group: &NewGroup) -> Result<RestoredGroup, RestoreGroupError> {
     let wrong = |why: String| Err(RestoreGroupError::InvalidOptions(why));
     let Backup { head, state } = backup;
-    group.address.parse::<Address>().map_err(|why| RestoreGroupError::InvalidOptions(format!("node {}: {why}", group.id)))?;
+    group
+        .address
+        .parse::<Address>()
+        .map_err(|why| RestoreGroupError::InvalidOptions(format!("node {}: {why}", group.id)))?;
     if has_entries(&group.data_dir)? {
         let dir = group.data_dir.display();
-        return wrong(format!("{dir} is not empty: a node's data is never overwritten; name an empty folder, or move it away"));
+        return wrong(format!(
+            "{dir} is not empty: a node's data is never overwritten; name an empty folder, or \
+             move it away"
+        ));
     }
     let ca = read_ca(group)?;
     let cluster_id = pki::cluster_id(&ca)?;
     let is_same_ca = cluster_id == head.cluster_id;
     if !is_same_ca && group.from_cluster.as_deref() != Some(&head.cluster_id) {
         return wrong(format!(
-            "the backup belongs to cluster {}, but the CA in {} belongs to cluster {cluster_id}: to restore it here anyway, name the backup's cluster",
+            "the backup belongs to cluster {}, but the CA in {} belongs to cluster {cluster_id}: \
+             to restore it here anyway, name the backup's cluster",
             head.cluster_id,
             group.pki_dir.display()
         ));
     }
     let state = snapshot::read(&state).map_err(|e| {
-        let why = format!("its state cannot be used ({e}): use the release of picket that wrote it");
-        BackupError::Unsupported { path: PathBuf::from("the backup"), why }
+        let why =
+            format!("its state cannot be used ({e}): use the release of picket that wrote it");
+        BackupError::Unsupported {
+            path: PathBuf::from("the backup"),
+            why,
+        }
     })?;
     if state.settings().demonstration != pki::is_demonstration(&ca)? {
-        return wrong("the backup and the CA do not match: only one of them is for demonstrations".to_owned());
+        return wrong(
+            "the backup and the CA do not match: only one of them is for demonstrations".to_owned(),
+        );
     }
     let lost_nodes = state.ever_members();
     if is_same_ca && lost_nodes.contains(&group.id) {
         let highest = lost_nodes.last().copied().unwrap_or_default();
         return wrong(format!(
-            "node {} was a member of the lost group and may return with its old log: choose an id that was never used (above {highest}; `picket pki issue`), or create a new CA",
+            "node {} was a member of the lost group and may return with its old log: choose an id \
+             that was never used (above {highest}; `picket pki issue`), or create a new CA",
             group.id
         ));
     }
     let restore_epoch = group.restore_epoch.unwrap_or(head.restore_epoch + 1);
-    let mut state = state.restore(&RestoreOrder { by: group.by.clone(), restore_epoch, at: group.at })?;
+    let mut state = state.restore(&RestoreOrder {
+        by: group.by.clone(),
+        restore_epoch,
+        at: group.at,
+    })?;
     state.set_members(BTreeMap::from([(group.id, group.address.clone())]));
-    let is_permit_key_new = hex::encode(pki::verifying_key(&group.pki_dir)?.to_bytes()) == head.permit_key;
+    let is_permit_key_new =
+        hex::encode(pki::verifying_key(&group.pki_dir)?.to_bytes()) == head.permit_key;
     if is_permit_key_new {
         // Permits of the lost group, including those newer than the backup, must not be valid in
         // the new one.
         pki::replace_signing_key(&group.pki_dir, &format!("of-epoch-{}", head.restore_epoch))?;
     }
     write(group, &state)?;
-    Ok(RestoredGroup { node: group.id, restore_epoch, backup_revision: head.revision, lost_nodes, is_permit_key_new })
+    Ok(RestoredGroup {
+        node: group.id,
+        restore_epoch,
+        backup_revision: head.revision,
+        lost_nodes,
+        is_permit_key_new,
+    })
 }
 
 fn read_ca(group: &NewGroup) -> Result<String, PkiError> {
@@ -129,7 +154,10 @@ fn has_entries(dir: &std::path::Path) -> Result<bool, LogError> {
     match fs::read_dir(dir) {
         Ok(mut entries) => Ok(entries.next().is_some()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(LogError::Io { path: dir.to_owned(), error }),
+        Err(error) => Err(LogError::Io {
+            path: dir.to_owned(),
+            error,
+        }),
     }
 }
 
@@ -140,14 +168,27 @@ fn write(group: &NewGroup, state: &State) -> Result<(), LogError> {
     let mut temporary = dir.as_os_str().to_owned();
     temporary.push(".restoring");
     let temporary = PathBuf::from(temporary);
-    let failed = |error| LogError::Io { path: temporary.clone(), error };
+    let failed = |error| LogError::Io {
+        path: temporary.clone(),
+        error,
+    };
     match fs::remove_dir_all(&temporary) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
         _ => {}
     }
     fs::create_dir_all(&temporary).map_err(failed)?;
-    block_on(bootstrap::write(&Files, &temporary, &group.settings, state, group.id, &group.address))?;
+    block_on(bootstrap::write(
+        &Files,
+        &temporary,
+        &group.settings,
+        state,
+        group.id,
+        &group.address,
+    ))?;
     fs::rename(&temporary, dir).map_err(LogError::io(dir))?;
-    let parent = dir.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or_else(|| std::path::Path::new("."));
+    let parent = dir
+        .parent()
+        .filter(|p| !p.as_os_str().is_empty())
+        .unwrap_or_else(|| std::path::Path::new("."));
     block_on(crate::log::durable::sync_dir(&Files, parent))
 }

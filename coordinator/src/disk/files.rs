@@ -42,7 +42,11 @@ impl Disk for Files {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<File>> {
-        let file = OpenOptions::new().create(true).truncate(false).write(true).open(path)?;
+        let file = OpenOptions::new()
+            .create(true)
+            .truncate(false)
+            .write(true)
+            .open(path)?;
         match file.try_lock() {
             Ok(()) => Ok(Some(file)),
             Err(TryLockError::WouldBlock) => Ok(None),
@@ -87,8 +91,13 @@ impl Disk for Files {
         File::open(dir)?.sync_all()
     }
 
-    fn spawn_worker(&self, work: impl Future<Output = ()> + Send + 'static) -> io::Result<Self::Worker> {
-        std::thread::Builder::new().name("raft-log".to_owned()).spawn(move || block_on(work))
+    fn spawn_worker(
+        &self,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) -> io::Result<Self::Worker> {
+        std::thread::Builder::new()
+            .name("raft-log".to_owned())
+            .spawn(move || block_on(work))
     }
 
     fn join(worker: Self::Worker) {
@@ -97,7 +106,11 @@ impl Disk for Files {
         }
     }
 
-    async fn run_blocking<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> io::Result<T> {
-        tokio::task::spawn_blocking(move || block_on(work)).await.map_err(io::Error::other)
+    async fn run_blocking<T: Send + 'static>(
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> io::Result<T> {
+        tokio::task::spawn_blocking(move || block_on(work))
+            .await
+            .map_err(io::Error::other)
     }
 }

@@ -93,11 +93,16 @@ pub trait Disk: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// Returns an error if no thread can be started.
-    fn spawn_worker(&self, work: impl Future<Output = ()> + Send + 'static) -> io::Result<Self::Worker>;
+    fn spawn_worker(
+        &self,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) -> io::Result<Self::Worker>;
 
     /// Waits for a writer that was told to stop. Blocks.
     fn join(worker: Self::Worker);
 
     /// Runs work that blocks on the disk without blocking the async runtime.
-    fn run_blocking<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> impl Future<Output = io::Result<T>> + Send;
+    fn run_blocking<T: Send + 'static>(
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> impl Future<Output = io::Result<T>> + Send;
 }

@@ -50,7 +50,12 @@ impl Catalog {
 
     /// Adds a new, empty file.
     pub(super) fn add_segment(&self, path: PathBuf) {
-        self.lock().push(Segment { path, locations: Vec::new(), len_bytes: 0, torn_bytes: 0 });
+        self.lock().push(Segment {
+            path,
+            locations: Vec::new(),
+            len_bytes: 0,
+            torn_bytes: 0,
+        });
     }
 
     /// Adds durable records to the last file.
@@ -65,12 +70,18 @@ impl Catalog {
     /// off on disk. Call it until it returns `Nothing` or `Tail`.
     pub(super) fn cut(&self, from: u64) -> TruncateStep {
         let mut segments = self.lock();
-        let Some(last) = segments.last_mut() else { return TruncateStep::Nothing };
+        let Some(last) = segments.last_mut() else {
+            return TruncateStep::Nothing;
+        };
         let keep = last.locations.partition_point(|p| p.index < from);
         if keep == 0 {
-            return segments.pop().map_or(TruncateStep::Nothing, |s| TruncateStep::File(s.path));
+            return segments
+                .pop()
+                .map_or(TruncateStep::Nothing, |s| TruncateStep::File(s.path));
         }
-        let Some(cut) = last.locations.get(keep).map(|p| p.offset) else { return TruncateStep::Nothing };
+        let Some(cut) = last.locations.get(keep).map(|p| p.offset) else {
+            return TruncateStep::Nothing;
+        };
         last.locations.truncate(keep);
         last.len_bytes = cut;
         TruncateStep::Tail(last.path.clone(), cut)
@@ -80,13 +91,20 @@ impl Catalog {
     /// delete.
     pub(super) fn purge(&self, upto: u64) -> Vec<PathBuf> {
         let mut segments = self.lock();
-        let gone = segments.iter().take_while(|s| s.locations.last().is_none_or(|p| p.index <= upto)).count();
+        let gone = segments
+            .iter()
+            .take_while(|s| s.locations.last().is_none_or(|p| p.index <= upto))
+            .count();
         segments.drain(..gone).map(|s| s.path).collect()
     }
 
     /// Returns the last durable index.
     pub(super) fn last(&self) -> Option<u64> {
-        self.lock().iter().rev().find_map(|s| s.locations.last()).map(|p| p.index)
+        self.lock()
+            .iter()
+            .rev()
+            .find_map(|s| s.locations.last())
+            .map(|p| p.index)
     }
 
     /// Finds the records of `start..end`, up to `max_bytes` but at least one record.
@@ -95,16 +113,32 @@ impl Catalog {
         let mut found: Vec<Extent> = Vec::new();
         for segment in self.lock().iter() {
             let locations = &segment.locations;
-            let (from, to) = (locations.partition_point(|p| p.index < start), locations.partition_point(|p| p.index < end));
-            let Some(first) = locations.get(from).filter(|_| from < to) else { continue };
+            let (from, to) = (
+                locations.partition_point(|p| p.index < start),
+                locations.partition_point(|p| p.index < end),
+            );
+            let Some(first) = locations.get(from).filter(|_| from < to) else {
+                continue;
+            };
             let end_of = |n: usize| locations.get(n).map_or(segment.len_bytes, |p| p.offset);
-            let fits = (from..to).take_while(|n| end_of(n + 1) - first.offset <= left).count();
+            let fits = (from..to)
+                .take_while(|n| end_of(n + 1) - first.offset <= left)
+                .count();
             // Return at least one record, even if it exceeds the limit.
-            let taken = if fits == 0 && found.is_empty() { 1 } else { fits };
+            let taken = if fits == 0 && found.is_empty() {
+                1
+            } else {
+                fits
+            };
             if taken > 0 {
                 let len_bytes = end_of(from + taken) - first.offset;
                 left = left.saturating_sub(len_bytes);
-                found.push(Extent { path: segment.path.clone(), first: first.index, offset: first.offset, len_bytes });
+                found.push(Extent {
+                    path: segment.path.clone(),
+                    first: first.index,
+                    offset: first.offset,
+                    len_bytes,
+                });
             }
             if from + taken < to {
                 break;
@@ -118,16 +152,27 @@ impl Catalog {
     ///
     /// # Errors
     /// Returns an error if a record is damaged.
-    pub(super) fn read(&self, disk: &impl Disk, start: u64, end: u64, max_bytes: u64) -> io::Result<Vec<Entry>> {
+    pub(super) fn read(
+        &self,
+        disk: &impl Disk,
+        start: u64,
+        end: u64,
+        max_bytes: u64,
+    ) -> io::Result<Vec<Entry>> {
         let extents = self.extents(start, end, max_bytes);
         match read_extents(disk, &extents) {
-            Err(_) if self.extents(start, end, max_bytes) != extents => self.read(disk, start.max(self.first()), end, max_bytes),
+            Err(_) if self.extents(start, end, max_bytes) != extents => {
+                self.read(disk, start.max(self.first()), end, max_bytes)
+            }
             result => result,
         }
     }
 
     fn first(&self) -> u64 {
-        self.lock().iter().find_map(|s| s.locations.first()).map_or(u64::MAX, |p| p.index)
+        self.lock()
+            .iter()
+            .find_map(|s| s.locations.first())
+            .map_or(u64::MAX, |p| p.index)
     }
 }
 
@@ -137,13 +182,22 @@ fn read_extents(disk: &impl Disk, extents: &[Extent]) -> io::Result<Vec<Entry>> 
         let bytes = Bytes::from(disk.read_at(&extent.path, extent.offset, extent.len_bytes)?);
         let damaged = |at: usize, why: String| {
             let place = extent.offset + at as u64;
-            io::Error::new(io::ErrorKind::InvalidData, format!("{} is damaged at byte {place}: {why}", extent.path.display()))
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!(
+                    "{} is damaged at byte {place}: {why}",
+                    extent.path.display()
+                ),
+            )
         };
         let (mut at, mut expected) = (0, extent.first);
         while at < bytes.len() {
             let found = record::decode(&bytes[at..]).map_err(|why| damaged(at, why.to_owned()))?;
             if found.index != expected {
-                return Err(damaged(at, format!("found entry {}, expected entry {expected}", found.index)));
+                return Err(damaged(
+                    at,
+                    format!("found entry {}, expected entry {expected}", found.index),
+                ));
             }
             let len = found.len_bytes();
             let payload = bytes.slice_ref(found.payload);

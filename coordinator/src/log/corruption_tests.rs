@@ -43,7 +43,9 @@ async fn write(dir: &Path, rng: &mut SmallRng) -> ExpectedLog {
     let mut conflict = true;
     while next < ENTRIES {
         let until = (next + rng.random_range(1..5)).min(ENTRIES);
-        log.blocking_append((next..until).map(|index| Entry::new_blank(id(index)))).await.unwrap();
+        log.blocking_append((next..until).map(|index| Entry::new_blank(id(index))))
+            .await
+            .unwrap();
         next = until;
         if conflict && next > ENTRIES / 2 {
             conflict = false;
@@ -56,11 +58,18 @@ async fn write(dir: &Path, rng: &mut SmallRng) -> ExpectedLog {
     log.save_committed(Some(id(committed))).await.unwrap();
     log.purge(id(purged)).await.unwrap();
     log.close();
-    ExpectedLog { vote, purged, committed }
+    ExpectedLog {
+        vote,
+        purged,
+        committed,
+    }
 }
 
 fn files(dir: &Path) -> Vec<PathBuf> {
-    let mut paths: Vec<_> = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut paths: Vec<_> = fs::read_dir(dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect();
     paths.retain(|path| !path.ends_with("lock") && path.metadata().unwrap().len() > 0);
     paths.sort();
     paths
@@ -99,7 +108,9 @@ async fn damage_never_loses_committed_entries_silently() {
             for path in &paths {
                 fs::copy(path, dir.path().join(path.file_name().unwrap())).unwrap();
             }
-            let path = dir.path().join(paths[rng.random_range(0..paths.len())].file_name().unwrap());
+            let path = dir
+                .path()
+                .join(paths[rng.random_range(0..paths.len())].file_name().unwrap());
             let mut bytes = fs::read(&path).unwrap();
             let (at, what) = damage(&mut bytes, &mut rng);
             let what = format!("seed {seed}, {what} of {}", path.display());
@@ -107,25 +118,53 @@ async fn damage_never_loses_committed_entries_silently() {
             match open(dir.path()).await {
                 Ok(mut log) => {
                     opened += 1;
-                    let read = log.try_get_log_entries(expected.purged + 1..expected.committed + 1).await.unwrap();
+                    let read = log
+                        .try_get_log_entries(expected.purged + 1..expected.committed + 1)
+                        .await
+                        .unwrap();
                     let indexes: Vec<u64> = read.iter().map(|entry| entry.log_id.index).collect();
-                    assert_eq!(indexes, (expected.purged + 1..=expected.committed).collect::<Vec<_>>(), "{what}");
-                    assert!(read.iter().all(|entry| entry.log_id == id(entry.log_id.index)), "{what}");
-                    assert_eq!(log.read_vote().await.unwrap(), Some(expected.vote), "{what}");
+                    assert_eq!(
+                        indexes,
+                        (expected.purged + 1..=expected.committed).collect::<Vec<_>>(),
+                        "{what}"
+                    );
+                    assert!(
+                        read.iter()
+                            .all(|entry| entry.log_id == id(entry.log_id.index)),
+                        "{what}"
+                    );
+                    assert_eq!(
+                        log.read_vote().await.unwrap(),
+                        Some(expected.vote),
+                        "{what}"
+                    );
                     log.close();
                 }
                 Err(error @ LogError::Damaged { .. }) => {
                     refused += 1;
-                    let LogError::Damaged { path: named, offset, .. } = &error else { continue };
+                    let LogError::Damaged {
+                        path: named,
+                        offset,
+                        ..
+                    } = &error
+                    else {
+                        continue;
+                    };
                     assert_eq!(named.parent(), Some(dir.path()), "{what}: {error}");
                     // The offset is that of the unreadable record, so in the damaged file it must
                     // not lie after the damage.
-                    assert!(*named != path || *offset <= at as u64 + 65, "{what}: {error}");
+                    assert!(
+                        *named != path || *offset <= at as u64 + 65,
+                        "{what}: {error}"
+                    );
                 }
                 Err(error) => panic!("{what}: {error}"),
             }
         }
     }
     println!("{refused} refused, {opened} opened without loss");
-    assert!(refused > 100 && opened > 50, "{refused} refused, {opened} opened: too few to cover both cases");
+    assert!(
+        refused > 100 && opened > 50,
+        "{refused} refused, {opened} opened: too few to cover both cases"
+    );
 }

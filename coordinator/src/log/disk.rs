@@ -61,7 +61,11 @@ impl DiskLog {
     pub fn close(&self) {
         // If the thread has already ended, there is nothing to wait for.
         let _ = block_on(self.jobs.send(Job::Close));
-        let writer_handle = self.writer_handle.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let writer_handle = self
+            .writer_handle
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
         if let Some(WriterHandle { worker, lock }) = writer_handle {
             Files::join(worker);
             drop(lock);
@@ -79,34 +83,65 @@ impl<C: Host> DiskLog<C> {
         disk.make_dir(dir).map_err(LogError::io(dir))?;
         let lock_path = dir.join("lock");
         let lock = disk.lock(&lock_path).map_err(LogError::io(&lock_path))?;
-        let lock = lock.ok_or_else(|| LogError::InUse { path: dir.to_owned() })?;
+        let lock = lock.ok_or_else(|| LogError::InUse {
+            path: dir.to_owned(),
+        })?;
         let vote_path = dir.join("vote");
         let purge_mark = dir.join("purged");
-        let newest_max_bytes = usize::try_from(segment_bytes).unwrap_or(usize::MAX).saturating_mul(SEGMENTS_IN_MEMORY);
-        let mut memory = Memory::new(newest_max_bytes, read_json(&disk, &vote_path)?, read_json(&disk, &purge_mark)?);
+        let newest_max_bytes = usize::try_from(segment_bytes)
+            .unwrap_or(usize::MAX)
+            .saturating_mul(SEGMENTS_IN_MEMORY);
+        let mut memory = Memory::new(
+            newest_max_bytes,
+            read_json(&disk, &vote_path)?,
+            read_json(&disk, &purge_mark)?,
+        );
         let segments = read_segments(&disk, dir, &mut memory).await?;
         let hint_path = dir.join("committed");
-        let hint = disk.open(&hint_path, OpenMode::InPlace).map_err(LogError::io(&hint_path))?;
+        let hint = disk
+            .open(&hint_path, OpenMode::InPlace)
+            .map_err(LogError::io(&hint_path))?;
         memory.committed = read_hint(&disk.read(&hint_path).map_err(LogError::io(&hint_path))?);
         // A committed entry was durable on this node before. If it is missing now, the node could
         // vote for a candidate that lacks committed entries, so refuse to start.
         if let Some(committed) = memory.committed
             && memory.last.is_none_or(|last| last.index < committed.index)
         {
-            let (path, offset) = segments.last().map_or_else(|| (dir.to_owned(), 0), |s| (s.path.clone(), s.len_bytes));
+            let (path, offset) = segments
+                .last()
+                .map_or_else(|| (dir.to_owned(), 0), |s| (s.path.clone(), s.len_bytes));
             return Err(LogError::Damaged {
                 path,
                 offset,
-                why: format!("entries up to {} were committed and are not in the log", committed.index),
+                why: format!(
+                    "entries up to {} were committed and are not in the log",
+                    committed.index
+                ),
             });
         }
         durable::sync_dir(&disk, dir).await?;
         let (jobs, queue) = mpsc::channel(JOBS_MAX);
         let catalog = Catalog::new(segments);
-        let writer = Writer::new(disk.clone(), dir, catalog.clone(), segment_bytes, hint, purge_mark);
-        let worker = disk.spawn_worker(writer.run(queue)).map_err(LogError::io(dir))?;
+        let writer = Writer::new(
+            disk.clone(),
+            dir,
+            catalog.clone(),
+            segment_bytes,
+            hint,
+            purge_mark,
+        );
+        let worker = disk
+            .spawn_worker(writer.run(queue))
+            .map_err(LogError::io(dir))?;
         let writer_handle = Arc::new(Mutex::new(Some(WriterHandle { worker, lock })));
-        Ok(Self { memory: Arc::new(Mutex::new(memory)), catalog, disk, jobs, vote_path, writer_handle })
+        Ok(Self {
+            memory: Arc::new(Mutex::new(memory)),
+            catalog,
+            disk,
+            jobs,
+            vote_path,
+            writer_handle,
+        })
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {
@@ -130,12 +165,19 @@ impl<C: Host> DiskLog<C> {
                         bytes += len;
                         bytes == *len || bytes <= max_bytes
                     };
-                    entries.extend(memory.range(next, end).take_while(fits).map(|(entry, _)| entry.clone()));
+                    entries.extend(
+                        memory
+                            .range(next, end)
+                            .take_while(fits)
+                            .map(|(entry, _)| entry.clone()),
+                    );
                     return Ok(entries);
                 }
                 first
             };
-            let read = self.catalog.read(&self.disk, next, first.min(end), max_bytes as u64)?;
+            let read = self
+                .catalog
+                .read(&self.disk, next, first.min(end), max_bytes as u64)?;
             // The range before the first entry in memory can be empty: the log begins there, or its
             // files were purged just now.
             next = read.last().map_or(first, |last| last.log_id.index + 1);
@@ -149,22 +191,42 @@ impl<C: Host> DiskLog<C> {
     async fn send(&self, job: Job<C>) -> io::Result<()> {
         // The queue is bounded. Waiting here applies back-pressure, and openraft batches entries in
         // the meantime.
-        self.jobs.send(job).await.map_err(|_| io::Error::other("the log's writer has stopped"))
+        self.jobs
+            .send(job)
+            .await
+            .map_err(|_| io::Error::other("the log's writer has stopped"))
     }
 
-    async fn send_and_wait(&self, job: impl FnOnce(oneshot::Sender<io::Result<()>>) -> Job<C>) -> io::Result<()> {
+    async fn send_and_wait(
+        &self,
+        job: impl FnOnce(oneshot::Sender<io::Result<()>>) -> Job<C>,
+    ) -> io::Result<()> {
         let (done, answer) = oneshot::channel();
         self.send(job(done)).await?;
-        answer.await.map_err(|_| io::Error::other("the log's writer has stopped"))?
+        answer
+            .await
+            .map_err(|_| io::Error::other("the log's writer has stopped"))?
     }
 }
 
 fn read_json<T: DeserializeOwned>(disk: &impl Disk, path: &Path) -> Result<Option<T>, LogError> {
-    let Some(bytes) = durable::read(disk, path)? else { return Ok(None) };
-    serde_json::from_slice(&bytes).map(Some).map_err(|e| LogError::Damaged { path: path.to_owned(), offset: 0, why: e.to_string() })
+    let Some(bytes) = durable::read(disk, path)? else {
+        return Ok(None);
+    };
+    serde_json::from_slice(&bytes)
+        .map(Some)
+        .map_err(|e| LogError::Damaged {
+            path: path.to_owned(),
+            offset: 0,
+            why: e.to_string(),
+        })
 }
 
-async fn read_segments(disk: &impl Disk, dir: &Path, memory: &mut Memory) -> Result<Vec<segment::Segment>, LogError> {
+async fn read_segments(
+    disk: &impl Disk,
+    dir: &Path,
+    memory: &mut Memory,
+) -> Result<Vec<segment::Segment>, LogError> {
     let paths = segment::list(disk, dir)?;
     let mut segments = Vec::with_capacity(paths.len());
     let mut previous: Option<u64> = None;
@@ -180,12 +242,19 @@ async fn read_segments(disk: &impl Disk, dir: &Path, memory: &mut Memory) -> Res
                 None => record.index <= reaches,
             };
             if !follows {
-                return Err(format!("index {} follows {previous:?}, purged up to {purged:?}: entries are missing", record.index));
+                return Err(format!(
+                    "index {} follows {previous:?}, purged up to {purged:?}: entries are missing",
+                    record.index
+                ));
             }
             previous = Some(record.index);
-            let entry = codec::entry(Bytes::copy_from_slice(record.payload)).map_err(|e| format!("the entry does not parse: {e}"))?;
+            let entry = codec::entry(Bytes::copy_from_slice(record.payload))
+                .map_err(|e| format!("the entry does not parse: {e}"))?;
             if entry.log_id.index != record.index {
-                return Err(format!("the entry has index {}, but its record has index {}", entry.log_id.index, record.index));
+                return Err(format!(
+                    "the entry has index {}, but its record has index {}",
+                    entry.log_id.index, record.index
+                ));
             }
             if purged.is_none_or(|p| record.index > p) {
                 // The entry is already on disk, so memory may evict it.
@@ -199,7 +268,8 @@ async fn read_segments(disk: &impl Disk, dir: &Path, memory: &mut Memory) -> Res
     // Remove a file that was created and never written: otherwise creating the file of the same
     // name would fail.
     if let Some(empty) = segments.pop_if(|s| s.locations.is_empty()) {
-        disk.remove(&empty.path).map_err(LogError::io(&empty.path))?;
+        disk.remove(&empty.path)
+            .map_err(LogError::io(&empty.path))?;
     }
     Ok(segments)
 }
@@ -215,7 +285,9 @@ fn hint_bytes(committed: Option<LogId>) -> io::Result<Vec<u8>> {
 /// Returns `None` if the hint is missing or torn. The hint only speeds up a restart.
 fn read_hint(bytes: &[u8]) -> Option<LogId> {
     let (content, sum) = bytes.get(..HINT_BYTES)?.split_at(HINT_BYTES - 64);
-    (hex::encode(Sha256::digest(content)).as_bytes() == sum).then(|| serde_json::from_slice(content).ok().flatten()).flatten()
+    (hex::encode(Sha256::digest(content)).as_bytes() == sum)
+        .then(|| serde_json::from_slice(content).ok().flatten())
+        .flatten()
 }
 
 fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
@@ -245,7 +317,11 @@ impl<C: Host> RaftLogReader<C> for DiskLog<C> {
         Ok(self.memory().vote)
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
+    async fn limited_get_log_entries(
+        &mut self,
+        start: u64,
+        end: u64,
+    ) -> Result<Vec<Entry>, io::Error> {
         self.entries(start, end, true)
     }
 }
@@ -255,7 +331,10 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
 
     async fn get_log_state(&mut self) -> Result<LogState<C>, io::Error> {
         let memory = self.memory();
-        Ok(LogState { last_purged_log_id: memory.purged, last_log_id: memory.last })
+        Ok(LogState {
+            last_purged_log_id: memory.purged,
+            last_log_id: memory.last,
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -265,7 +344,8 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let bytes = serde_json::to_vec(vote)?;
         let path = self.vote_path.clone();
-        self.send_and_wait(|done| Job::Replace { path, bytes, done }).await?;
+        self.send_and_wait(|done| Job::Replace { path, bytes, done })
+            .await?;
         self.memory().vote = Some(*vote);
         Ok(())
     }
@@ -280,7 +360,10 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
                 return Ok(());
             }
         }
-        self.send(Job::Hint { bytes: hint_bytes(committed)? }).await
+        self.send(Job::Hint {
+            bytes: hint_bytes(committed)?,
+        })
+        .await
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
@@ -301,7 +384,9 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
                 if let Some(last) = memory.last.map(|l| l.index)
                     && index != last + 1
                 {
-                    return Err(io::Error::other(format!("cannot append index {index} after {last}: the log must have no gaps")));
+                    return Err(io::Error::other(format!(
+                        "cannot append index {index} after {last}: the log must have no gaps"
+                    )));
                 }
                 let mut bytes = Vec::new();
                 codec::put_entry(&mut bytes, &entry).map_err(io::Error::other)?;
@@ -309,18 +394,28 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
                 records.push((index, bytes));
             }
         }
-        self.send(Job::Append { records, done: callback }).await
+        self.send(Job::Append {
+            records,
+            done: callback,
+        })
+        .await
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let from = last_log_id.map_or(0, |id| id.index + 1);
         self.memory().truncate_after(last_log_id);
-        self.send_and_wait(|done| Job::Truncate { from, done }).await
+        self.send_and_wait(|done| Job::Truncate { from, done })
+            .await
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let mark = serde_json::to_vec(&log_id)?;
-        self.send_and_wait(|done| Job::Purge { upto: log_id.index, mark, done }).await?;
+        self.send_and_wait(|done| Job::Purge {
+            upto: log_id.index,
+            mark,
+            done,
+        })
+        .await?;
         self.memory().purge(log_id);
         Ok(())
     }

@@ -16,22 +16,37 @@ pub async fn sync_dir(disk: &impl Disk, dir: &Path) -> Result<(), LogError> {
 pub async fn replace(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> Result<(), LogError> {
     let dir = path.parent().unwrap_or_else(|| Path::new("."));
     let (temporary, mut file) = write_temporary(disk, path, parts)?;
-    file.sync(SyncMode::All).await.map_err(LogError::io(&temporary))?;
+    file.sync(SyncMode::All)
+        .await
+        .map_err(LogError::io(&temporary))?;
     drop(file);
     disk.rename(&temporary, path).map_err(LogError::io(path))?;
     sync_dir(disk, dir).await
 }
 
 /// Same as [`replace`], but without syncing. Only used by planted faults.
-pub(crate) fn replace_unsynced(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> Result<(), LogError> {
+pub(crate) fn replace_unsynced(
+    disk: &impl Disk,
+    path: &Path,
+    parts: &[&[u8]],
+) -> Result<(), LogError> {
     let (temporary, _) = write_temporary(disk, path, parts)?;
     disk.rename(&temporary, path).map_err(LogError::io(path))
 }
 
-fn write_temporary<D: Disk>(disk: &D, path: &Path, parts: &[&[u8]]) -> Result<(PathBuf, D::File), LogError> {
+fn write_temporary<D: Disk>(
+    disk: &D,
+    path: &Path,
+    parts: &[&[u8]],
+) -> Result<(PathBuf, D::File), LogError> {
     let temporary = path.with_extension("tmp");
-    let mut file = disk.open(&temporary, OpenMode::Empty).map_err(LogError::io(&temporary))?;
-    let sum = parts.iter().fold(Sha256::new(), |sum, part| sum.chain_update(part)).finalize();
+    let mut file = disk
+        .open(&temporary, OpenMode::Empty)
+        .map_err(LogError::io(&temporary))?;
+    let sum = parts
+        .iter()
+        .fold(Sha256::new(), |sum, part| sum.chain_update(part))
+        .finalize();
     let header = format!("{}\n", hex::encode(sum));
     for bytes in std::iter::once(header.as_bytes()).chain(parts.iter().copied()) {
         file.append(bytes).map_err(LogError::io(&temporary))?;
@@ -47,10 +62,22 @@ pub fn read(disk: &impl Disk, path: &Path) -> Result<Option<Vec<u8>>, LogError> 
     let mut bytes = match disk.read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(LogError::Io { path: path.to_owned(), error }),
+        Err(error) => {
+            return Err(LogError::Io {
+                path: path.to_owned(),
+                error,
+            });
+        }
     };
-    let damaged = |offset, why: &str| LogError::Damaged { path: path.to_owned(), offset, why: why.to_owned() };
-    let end = bytes.iter().position(|b| *b == b'\n').ok_or_else(|| damaged(0, "its checksum line is missing"))?;
+    let damaged = |offset, why: &str| LogError::Damaged {
+        path: path.to_owned(),
+        offset,
+        why: why.to_owned(),
+    };
+    let end = bytes
+        .iter()
+        .position(|b| *b == b'\n')
+        .ok_or_else(|| damaged(0, "its checksum line is missing"))?;
     let content = bytes.split_off(end + 1);
     if hex::encode(Sha256::digest(&content)).as_bytes() != &bytes[..end] {
         return Err(damaged(end as u64 + 1, "its checksum does not match"));

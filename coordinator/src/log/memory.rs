@@ -16,8 +16,20 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    pub(super) const fn new(newest_max_bytes: usize, vote: Option<Vote>, purged: Option<LogId>) -> Self {
-        Self { newest_max_bytes, newest: VecDeque::new(), newest_bytes: 0, purged, last: purged, committed: None, vote }
+    pub(super) const fn new(
+        newest_max_bytes: usize,
+        vote: Option<Vote>,
+        purged: Option<LogId>,
+    ) -> Self {
+        Self {
+            newest_max_bytes,
+            newest: VecDeque::new(),
+            newest_bytes: 0,
+            purged,
+            last: purged,
+            committed: None,
+            vote,
+        }
     }
 
     /// Appends an entry. `durable` is the last index on disk. Entries after it are never evicted,
@@ -26,7 +38,9 @@ impl Memory {
         self.last = Some(entry.log_id);
         self.newest_bytes += len_bytes;
         self.newest.push_back((entry, len_bytes));
-        while self.newest_bytes > self.newest_max_bytes && self.first().is_some_and(|first| Some(first) <= durable) {
+        while self.newest_bytes > self.newest_max_bytes
+            && self.first().is_some_and(|first| Some(first) <= durable)
+        {
             if let Some((_, len_bytes)) = self.newest.pop_front() {
                 self.newest_bytes -= len_bytes;
             }
@@ -41,8 +55,14 @@ impl Memory {
     /// Returns the entries of `start..end` that are in memory, with their sizes on disk.
     pub(super) fn range(&self, start: u64, end: u64) -> impl Iterator<Item = (&Entry, usize)> {
         let first = self.first().unwrap_or(u64::MAX);
-        let place = |index: u64| usize::try_from(index.saturating_sub(first)).unwrap_or(usize::MAX).min(self.newest.len());
-        self.newest.range(place(start)..place(end).max(place(start))).map(|(entry, len)| (entry, *len))
+        let place = |index: u64| {
+            usize::try_from(index.saturating_sub(first))
+                .unwrap_or(usize::MAX)
+                .min(self.newest.len())
+        };
+        self.newest
+            .range(place(start)..place(end).max(place(start)))
+            .map(|(entry, len)| (entry, *len))
     }
 
     /// Removes everything after `last`.
@@ -51,7 +71,11 @@ impl Memory {
         if self.last.is_none_or(|now| now.index < keep) {
             return;
         }
-        while self.newest.back().is_some_and(|(entry, _)| entry.log_id.index >= keep) {
+        while self
+            .newest
+            .back()
+            .is_some_and(|(entry, _)| entry.log_id.index >= keep)
+        {
             self.pop_back();
         }
         self.last = last.or(self.purged);

@@ -47,14 +47,19 @@ pub enum LogError {
 
 impl LogError {
     pub(crate) fn io(path: &std::path::Path) -> impl FnOnce(std::io::Error) -> Self + '_ {
-        move |error| Self::Io { path: path.to_owned(), error }
+        move |error| Self::Io {
+            path: path.to_owned(),
+            error,
+        }
     }
 }
 
 impl From<LogError> for std::io::Error {
     fn from(error: LogError) -> Self {
         match error {
-            LogError::Damaged { .. } => Self::new(std::io::ErrorKind::InvalidData, error.to_string()),
+            LogError::Damaged { .. } => {
+                Self::new(std::io::ErrorKind::InvalidData, error.to_string())
+            }
             _ => Self::other(error.to_string()),
         }
     }

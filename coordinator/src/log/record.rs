@@ -33,7 +33,10 @@ impl Record<'_> {
 }
 
 fn checksum(head: &[u8], payload: &[u8]) -> [u8; 16] {
-    let digest = Sha256::new().chain_update(head).chain_update(payload).finalize();
+    let digest = Sha256::new()
+        .chain_update(head)
+        .chain_update(payload)
+        .finalize();
     let mut out = [0; 16];
     out.copy_from_slice(&digest[..16]);
     out
@@ -78,7 +81,11 @@ pub fn decode(bytes: &[u8]) -> Result<Record<'_>, &'static str> {
     if checksum(head, payload) != sum && !is_planted(Fault::TornTailAccepted) {
         return Err("the record's checksum does not match");
     }
-    Ok(Record { durable: word(8), index: word(16), payload })
+    Ok(Record {
+        durable: word(8),
+        index: word(16),
+        payload,
+    })
 }
 
 /// Returns true if a valid record after `offset` was written when the bytes at `offset` were
@@ -86,7 +93,10 @@ pub fn decode(bytes: &[u8]) -> Result<Record<'_>, &'static str> {
 #[must_use]
 pub fn was_durable(file: &[u8], offset: usize) -> bool {
     let mut at = offset + 1;
-    while let Some(found) = file.get(at..).and_then(|rest| rest.windows(MAGIC.len()).position(|w| w == MAGIC)) {
+    while let Some(found) = file
+        .get(at..)
+        .and_then(|rest| rest.windows(MAGIC.len()).position(|w| w == MAGIC))
+    {
         at += found;
         if decode(&file[at..]).is_ok_and(|r| r.durable > offset as u64) {
             return true;

@@ -52,14 +52,21 @@ pub async fn open(
     mut take: impl FnMut(&Record<'_>) -> Result<(), String>,
 ) -> Result<Segment, LogError> {
     let bytes = disk.read(path).map_err(LogError::io(path))?;
-    let damaged = |offset: usize, why: &str| LogError::Damaged { path: path.to_owned(), offset: offset as u64, why: why.to_owned() };
+    let damaged = |offset: usize, why: &str| LogError::Damaged {
+        path: path.to_owned(),
+        offset: offset as u64,
+        why: why.to_owned(),
+    };
     let mut locations = Vec::new();
     let mut at = 0;
     while at < bytes.len() {
         match record::decode(&bytes[at..]) {
             Ok(found) => {
                 take(&found).map_err(|why| damaged(at, &why))?;
-                locations.push(RecordLocation { index: found.index, offset: at as u64 });
+                locations.push(RecordLocation {
+                    index: found.index,
+                    offset: at as u64,
+                });
                 at += found.len_bytes();
             }
             // The file is extended with zeros ahead of the records, so that a sync does not have to
@@ -70,16 +77,27 @@ pub async fn open(
             Err(_) => break,
         }
     }
-    let torn_bytes = if is_preallocated(&bytes[at..]) { 0 } else { (bytes.len() - at) as u64 };
+    let torn_bytes = if is_preallocated(&bytes[at..]) {
+        0
+    } else {
+        (bytes.len() - at) as u64
+    };
     if torn_bytes > 0 {
         tracing::warn!(file = %path.display(), offset = at, torn_bytes, "truncated a torn write after a crash");
     }
     if last && is_planted(Fault::LastFileTrusted) {
-        disk.open(path, OpenMode::Existing).and_then(|mut file| file.set_len(at as u64)).map_err(LogError::io(path))?;
+        disk.open(path, OpenMode::Existing)
+            .and_then(|mut file| file.set_len(at as u64))
+            .map_err(LogError::io(path))?;
     } else if last {
         rewrite(disk, path, &bytes[..at]).await?;
     }
-    Ok(Segment { path: path.to_owned(), locations, len_bytes: at as u64, torn_bytes })
+    Ok(Segment {
+        path: path.to_owned(),
+        locations,
+        len_bytes: at as u64,
+        torn_bytes,
+    })
 }
 
 /// Returns true if `tail` is preallocated space that holds no record yet.
@@ -92,9 +110,13 @@ fn is_preallocated(tail: &[u8]) -> bool {
 /// would not detect that, but rewriting the data puts it on disk.
 async fn rewrite(disk: &impl Disk, path: &Path, bytes: &[u8]) -> Result<(), LogError> {
     let temporary = path.with_extension("tmp");
-    let mut file = disk.open(&temporary, OpenMode::Empty).map_err(LogError::io(&temporary))?;
+    let mut file = disk
+        .open(&temporary, OpenMode::Empty)
+        .map_err(LogError::io(&temporary))?;
     file.append(bytes).map_err(LogError::io(&temporary))?;
-    file.sync(SyncMode::All).await.map_err(LogError::io(&temporary))?;
+    file.sync(SyncMode::All)
+        .await
+        .map_err(LogError::io(&temporary))?;
     drop(file);
     disk.rename(&temporary, path).map_err(LogError::io(path))?;
     durable::sync_dir(disk, path.parent().unwrap_or_else(|| Path::new("."))).await

@@ -15,7 +15,9 @@ use std::path::{Path, PathBuf};
 struct InTempDir;
 
 impl StoreBuilder<TypeConfig, DiskLog, Machine, tempfile::TempDir> for InTempDir {
-    async fn build(&self) -> Result<(tempfile::TempDir, DiskLog, Machine), StorageError<TypeConfig>> {
+    async fn build(
+        &self,
+    ) -> Result<(tempfile::TempDir, DiskLog, Machine), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
         let log = DiskLog::open(dir.path()).unwrap();
         let machine = <Machine>::open(dir.path(), Settings::default()).unwrap();
@@ -25,7 +27,9 @@ impl StoreBuilder<TypeConfig, DiskLog, Machine, tempfile::TempDir> for InTempDir
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openrafts_own_suite_passes() {
-    Suite::<TypeConfig, DiskLog, Machine, InTempDir, tempfile::TempDir>::test_all(InTempDir).await.unwrap();
+    Suite::<TypeConfig, DiskLog, Machine, InTempDir, tempfile::TempDir>::test_all(InTempDir)
+        .await
+        .unwrap();
 }
 
 fn id(index: u64) -> LogId {
@@ -46,7 +50,12 @@ async fn write_ten_entries(dir: &Path) {
 }
 
 async fn indexes(log: &mut DiskLog) -> Vec<u64> {
-    log.try_get_log_entries(..).await.unwrap().iter().map(|e| e.log_id.index).collect()
+    log.try_get_log_entries(..)
+        .await
+        .unwrap()
+        .iter()
+        .map(|e| e.log_id.index)
+        .collect()
 }
 
 fn only_segment(dir: &Path) -> PathBuf {
@@ -83,7 +92,10 @@ async fn entries_vote_truncation_and_purge_survive_a_restart() {
     assert_eq!(indexes(&mut log).await, [3, 4, 5, 6, 7, 8]);
     assert_eq!(log.read_vote().await.unwrap(), Some(vote));
     let state = log.get_log_state().await.unwrap();
-    assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(id(2)), Some(id(8))));
+    assert_eq!(
+        (state.last_purged_log_id, state.last_log_id),
+        (Some(id(2)), Some(id(8)))
+    );
 }
 
 #[tokio::test]
@@ -108,7 +120,11 @@ async fn truncates_torn_tail_at_any_offset() {
     for cut in last + 1..whole.len() {
         fs::write(&path, &whole[..cut]).unwrap();
         let mut log = DiskLog::open(dir.path()).unwrap();
-        assert_eq!(indexes(&mut log).await, (0..9).collect::<Vec<_>>(), "cut at {cut}");
+        assert_eq!(
+            indexes(&mut log).await,
+            (0..9).collect::<Vec<_>>(),
+            "cut at {cut}"
+        );
         log.close();
         assert_eq!(fs::metadata(&path).unwrap().len(), last as u64);
     }
@@ -148,14 +164,26 @@ async fn reports_file_and_offset_of_damage() {
     let path = only_segment(dir.path());
     let whole = fs::read(&path).unwrap();
     for (entry, start) in offsets(&path).into_iter().enumerate().take(9) {
-        for at in [start, start + 5, start + 12, start + 30, start + record::HEADER_BYTES + 2] {
+        for at in [
+            start,
+            start + 5,
+            start + 12,
+            start + 30,
+            start + record::HEADER_BYTES + 2,
+        ] {
             let mut bytes = whole.clone();
             bytes[at] ^= 0x40;
             fs::write(&path, &bytes).unwrap();
-            let error = DiskLog::open(dir.path()).err().unwrap_or_else(|| panic!("entry {entry}, byte {at}: opened"));
-            assert!(matches!(&error, LogError::Damaged { path: p, offset, .. } if *p == path && *offset == start as u64), "{error}");
+            let error = DiskLog::open(dir.path())
+                .err()
+                .unwrap_or_else(|| panic!("entry {entry}, byte {at}: opened"));
             assert!(
-                error.to_string().contains(&path.display().to_string()) && error.to_string().contains(&format!("byte {start}")),
+                matches!(&error, LogError::Damaged { path: p, offset, .. } if *p == path && *offset == start as u64),
+                "{error}"
+            );
+            assert!(
+                error.to_string().contains(&path.display().to_string())
+                    && error.to_string().contains(&format!("byte {start}")),
                 "{error}"
             );
         }
@@ -170,17 +198,27 @@ async fn reports_file_and_offset_of_damage() {
 async fn distinguishes_preallocated_space_from_damage() {
     const SEGMENT_BYTES: u64 = 1 << 10;
     let dir = tempfile::tempdir().unwrap();
-    let mut log = <DiskLog>::open_on(Files, dir.path(), SEGMENT_BYTES).await.unwrap();
+    let mut log = <DiskLog>::open_on(Files, dir.path(), SEGMENT_BYTES)
+        .await
+        .unwrap();
     for n in 0..44 {
         log.blocking_append(entries(n..n + 1)).await.unwrap();
     }
     let killed = tempfile::tempdir().unwrap();
-    for file in fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path()) {
+    for file in fs::read_dir(dir.path())
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+    {
         fs::copy(&file, killed.path().join(file.file_name().unwrap())).unwrap();
     }
     let paths = segment::list(&Files, killed.path()).unwrap();
-    assert!(paths.len() == 2 && fs::read(paths.last().unwrap()).unwrap().ends_with(&[0; 64]), "{paths:?}");
-    let mut log = <DiskLog>::open_on(Files, killed.path(), SEGMENT_BYTES).await.unwrap();
+    assert!(
+        paths.len() == 2 && fs::read(paths.last().unwrap()).unwrap().ends_with(&[0; 64]),
+        "{paths:?}"
+    );
+    let mut log = <DiskLog>::open_on(Files, killed.path(), SEGMENT_BYTES)
+        .await
+        .unwrap();
     assert_eq!(indexes(&mut log).await, (0..44).collect::<Vec<_>>());
     log.blocking_append(entries(44..45)).await.unwrap();
     log.close();
@@ -189,8 +227,15 @@ async fn distinguishes_preallocated_space_from_damage() {
     let last = *offsets(&paths[0]).last().unwrap();
     bytes[last..].fill(0);
     fs::write(&paths[0], &bytes).unwrap();
-    let error = <DiskLog>::open_on(Files, killed.path(), SEGMENT_BYTES).await.err().unwrap().to_string();
-    assert!(error.contains("entries are missing") && error.contains(&paths[1].display().to_string()), "{error}");
+    let error = <DiskLog>::open_on(Files, killed.path(), SEGMENT_BYTES)
+        .await
+        .err()
+        .unwrap()
+        .to_string();
+    assert!(
+        error.contains("entries are missing") && error.contains(&paths[1].display().to_string()),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -206,7 +251,10 @@ async fn rejects_log_without_its_committed_tail() {
     bytes[last + record::HEADER_BYTES] ^= 1;
     fs::write(&path, &bytes).unwrap();
     let error = DiskLog::open(dir.path()).err().unwrap();
-    assert!(matches!(&error, LogError::Damaged { offset, .. } if *offset == last as u64), "{error}");
+    assert!(
+        matches!(&error, LogError::Damaged { offset, .. } if *offset == last as u64),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -219,14 +267,19 @@ async fn rejects_damaged_vote() {
     let mut bytes = fs::read(&path).unwrap();
     *bytes.last_mut().unwrap() ^= 1;
     fs::write(&path, &bytes).unwrap();
-    assert!(matches!(DiskLog::open(dir.path()), Err(LogError::Damaged { path: p, .. }) if p == path));
+    assert!(
+        matches!(DiskLog::open(dir.path()), Err(LogError::Damaged { path: p, .. }) if p == path)
+    );
 }
 
 #[tokio::test]
 async fn locks_the_data_directory() {
     let dir = tempfile::tempdir().unwrap();
     let first = DiskLog::open(dir.path()).unwrap();
-    assert!(matches!(DiskLog::open(dir.path()), Err(LogError::InUse { .. })));
+    assert!(matches!(
+        DiskLog::open(dir.path()),
+        Err(LogError::InUse { .. })
+    ));
     first.close();
     DiskLog::open(dir.path()).unwrap();
 }
@@ -244,21 +297,45 @@ async fn rejects_append_that_leaves_a_gap() {
 async fn reads_evicted_entries_from_disk() {
     const SEGMENT_BYTES: u64 = 1 << 10;
     let dir = tempfile::tempdir().unwrap();
-    let mut log = <DiskLog>::open_on(Files, dir.path(), SEGMENT_BYTES).await.unwrap();
+    let mut log = <DiskLog>::open_on(Files, dir.path(), SEGMENT_BYTES)
+        .await
+        .unwrap();
     for round in 0..50 {
-        log.blocking_append(entries(round * 10..round * 10 + 10)).await.unwrap();
+        log.blocking_append(entries(round * 10..round * 10 + 10))
+            .await
+            .unwrap();
     }
     for restarted in [false, true] {
         if restarted {
             log.close();
-            log = <DiskLog>::open_on(Files, dir.path(), SEGMENT_BYTES).await.unwrap();
+            log = <DiskLog>::open_on(Files, dir.path(), SEGMENT_BYTES)
+                .await
+                .unwrap();
         }
-        assert_eq!(indexes(&mut log).await, (0..500).collect::<Vec<_>>(), "restarted: {restarted}");
-        for (start, end) in [(0, 1), (3, 5), (0, 250), (249, 500), (499, 500), (499, 600), (500, 600)] {
+        assert_eq!(
+            indexes(&mut log).await,
+            (0..500).collect::<Vec<_>>(),
+            "restarted: {restarted}"
+        );
+        for (start, end) in [
+            (0, 1),
+            (3, 5),
+            (0, 250),
+            (249, 500),
+            (499, 500),
+            (499, 600),
+            (500, 600),
+        ] {
             let read = log.try_get_log_entries(start..end).await.unwrap();
-            assert_eq!(read.iter().map(|e| e.log_id.index).collect::<Vec<_>>(), (start..end.min(500)).collect::<Vec<_>>());
+            assert_eq!(
+                read.iter().map(|e| e.log_id.index).collect::<Vec<_>>(),
+                (start..end.min(500)).collect::<Vec<_>>()
+            );
             let limited = log.limited_get_log_entries(start, end).await.unwrap();
-            assert_eq!(limited.first().map(|e| e.log_id.index), (start < 500).then_some(start));
+            assert_eq!(
+                limited.first().map(|e| e.log_id.index),
+                (start < 500).then_some(start)
+            );
         }
     }
     log.purge(id(120)).await.unwrap();
@@ -271,7 +348,9 @@ async fn reads_evicted_entries_from_disk() {
 #[tokio::test]
 async fn detects_damage_when_reading_evicted_entries() {
     let dir = tempfile::tempdir().unwrap();
-    let mut log = <DiskLog>::open_on(Files, dir.path(), 1 << 10).await.unwrap();
+    let mut log = <DiskLog>::open_on(Files, dir.path(), 1 << 10)
+        .await
+        .unwrap();
     for n in 0..300 {
         log.blocking_append(entries(n..n + 1)).await.unwrap();
     }
@@ -279,7 +358,14 @@ async fn detects_damage_when_reading_evicted_entries() {
     let mut bytes = fs::read(&path).unwrap();
     bytes[record::HEADER_BYTES + 1] ^= 1;
     fs::write(&path, &bytes).unwrap();
-    let error = log.try_get_log_entries(0..10).await.unwrap_err().to_string();
-    assert!(error.contains(&path.display().to_string()) && error.contains("byte 0"), "{error}");
+    let error = log
+        .try_get_log_entries(0..10)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains(&path.display().to_string()) && error.contains("byte 0"),
+        "{error}"
+    );
     assert_eq!(log.try_get_log_entries(290..300).await.unwrap().len(), 10);
 }

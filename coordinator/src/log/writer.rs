@@ -23,17 +23,31 @@ const PREALLOCATION_STEPS: u64 = 8;
 /// A job for the writer thread.
 pub(super) enum Job<C: Host> {
     /// Appends records. `done` is called once they are durable.
-    Append { records: Vec<(u64, Vec<u8>)>, done: IOFlushed<C> },
+    Append {
+        records: Vec<(u64, Vec<u8>)>,
+        done: IOFlushed<C>,
+    },
     /// Replaces a whole file.
-    Replace { path: PathBuf, bytes: Vec<u8>, done: oneshot::Sender<io::Result<()>> },
+    Replace {
+        path: PathBuf,
+        bytes: Vec<u8>,
+        done: oneshot::Sender<io::Result<()>>,
+    },
     /// Stops the thread.
     Close,
     /// Overwrites the commit hint in place. Losing it only slows down a restart.
     Hint { bytes: Vec<u8> },
     /// Removes all records from this index on.
-    Truncate { from: u64, done: oneshot::Sender<io::Result<()>> },
+    Truncate {
+        from: u64,
+        done: oneshot::Sender<io::Result<()>>,
+    },
     /// Stores `mark` as the purge mark, then deletes the files that hold only records up to `upto`.
-    Purge { upto: u64, mark: Vec<u8>, done: oneshot::Sender<io::Result<()>> },
+    Purge {
+        upto: u64,
+        mark: Vec<u8>,
+        done: oneshot::Sender<io::Result<()>>,
+    },
 }
 
 /// Queued appends that share one sync. Every commit also queues a hint; hints do not split the
@@ -77,8 +91,24 @@ pub(super) struct Writer<D: Disk> {
 }
 
 impl<D: Disk> Writer<D> {
-    pub(super) fn new(disk: D, dir: &Path, segments: Catalog, segment_bytes: u64, hint: D::File, purge_mark: PathBuf) -> Self {
-        Self { disk, dir: dir.to_owned(), segments, segment_bytes, file: None, hint, purge_mark, failed: None }
+    pub(super) fn new(
+        disk: D,
+        dir: &Path,
+        segments: Catalog,
+        segment_bytes: u64,
+        hint: D::File,
+        purge_mark: PathBuf,
+    ) -> Self {
+        Self {
+            disk,
+            dir: dir.to_owned(),
+            segments,
+            segment_bytes,
+            file: None,
+            hint,
+            purge_mark,
+            failed: None,
+        }
     }
 
     /// Runs until it receives `Close` or all senders are dropped.
@@ -93,7 +123,11 @@ impl<D: Disk> Writer<D> {
                 },
             };
             let mut batch = match job {
-                Job::Append { records, done } => Batch { records, waiting: vec![done], hint: None },
+                Job::Append { records, done } => Batch {
+                    records,
+                    waiting: vec![done],
+                    hint: None,
+                },
                 Job::Close => return self.trim(),
                 other => {
                     self.run_job(other).await;
@@ -106,13 +140,22 @@ impl<D: Disk> Writer<D> {
     }
 
     async fn write<C: Host>(&mut self, batch: Batch<C>) {
-        let Batch { records, waiting, hint } = batch;
+        let Batch {
+            records,
+            waiting,
+            hint,
+        } = batch;
         let result = match self.refuse_after_failure() {
             None => self.append(&records).await.map_err(|e| self.fail(e)),
             Some(refused) => Err(refused),
         };
         for done in waiting {
-            done.io_completed(result.as_ref().copied().map_err(|e| io::Error::new(e.kind(), e.to_string())));
+            done.io_completed(
+                result
+                    .as_ref()
+                    .copied()
+                    .map_err(|e| io::Error::new(e.kind(), e.to_string())),
+            );
         }
         if let Some(bytes) = hint {
             self.run_job(Job::<C>::Hint { bytes }).await;
@@ -128,10 +171,13 @@ impl<D: Disk> Writer<D> {
             (Job::Hint { .. }, Some(_)) if !is_planted(Fault::HintAfterFailure) => {}
             (Job::Close, _) => {}
             (Job::Append { done, .. }, Some(refused)) => done.io_completed(Err(refused)),
-            (Job::Replace { done, .. } | Job::Truncate { done, .. } | Job::Purge { done, .. }, Some(refused)) => {
-                drop(done.send(Err(refused)))
+            (
+                Job::Replace { done, .. } | Job::Truncate { done, .. } | Job::Purge { done, .. },
+                Some(refused),
+            ) => drop(done.send(Err(refused))),
+            (Job::Append { records, done }, None) => {
+                done.io_completed(self.append(&records).await.map_err(|e| self.fail(e)))
             }
-            (Job::Append { records, done }, None) => done.io_completed(self.append(&records).await.map_err(|e| self.fail(e))),
             (Job::Replace { path, bytes, done }, None) => {
                 let result = if is_planted(Fault::VoteNotSynced) {
                     durable::replace_unsynced(&self.disk, &path, &[&bytes])
@@ -140,8 +186,12 @@ impl<D: Disk> Writer<D> {
                 };
                 drop(done.send(result.map_err(|e| self.fail(e))));
             }
-            (Job::Truncate { from, done }, None) => drop(done.send(self.truncate(from).await.map_err(|e| self.fail(e)))),
-            (Job::Purge { upto, mark, done }, None) => drop(done.send(self.purge(upto, &mark).await.map_err(|e| self.fail(e)))),
+            (Job::Truncate { from, done }, None) => {
+                drop(done.send(self.truncate(from).await.map_err(|e| self.fail(e))))
+            }
+            (Job::Purge { upto, mark, done }, None) => {
+                drop(done.send(self.purge(upto, &mark).await.map_err(|e| self.fail(e))))
+            }
             (Job::Hint { bytes }, _) => {
                 if let Err(error) = self.hint.write_at(&bytes, 0) {
                     tracing::warn!(%error, "the commit hint was not written; a restart will take longer");
@@ -152,7 +202,8 @@ impl<D: Disk> Writer<D> {
 
     /// Removes the preallocated zeros. If that fails they stay, which does no harm.
     fn trim(&mut self) {
-        if let (Some((file, _)), Some((path, len_bytes))) = (&mut self.file, self.segments.last_file())
+        if let (Some((file, _)), Some((path, len_bytes))) =
+            (&mut self.file, self.segments.last_file())
             && let Err(error) = file.set_len(len_bytes)
         {
             tracing::warn!(file = %path.display(), %error, "failed to release preallocated space");
@@ -161,7 +212,9 @@ impl<D: Disk> Writer<D> {
 
     fn refuse_after_failure(&self) -> Option<io::Error> {
         let why = self.failed.as_ref()?;
-        Some(io::Error::other(format!("the log is closed after an earlier failure: {why}; restart the node")))
+        Some(io::Error::other(format!(
+            "the log is closed after an earlier failure: {why}; restart the node"
+        )))
     }
 
     fn fail(&mut self, error: LogError) -> io::Error {
@@ -171,31 +224,55 @@ impl<D: Disk> Writer<D> {
     }
 
     async fn append(&mut self, records: &[(u64, Vec<u8>)]) -> Result<(), LogError> {
-        let Some((first, _)) = records.first() else { return Ok(()) };
-        let last = self.segments.last_file().filter(|(_, len)| *len < self.segment_bytes);
+        let Some((first, _)) = records.first() else {
+            return Ok(());
+        };
+        let last = self
+            .segments
+            .last_file()
+            .filter(|(_, len)| *len < self.segment_bytes);
         let (path, durable_bytes) = match last {
             Some(last) => last,
             None => (self.begin(*first).await?, 0),
         };
-        let mut bytes = Vec::with_capacity(records.iter().map(|(_, payload)| record::HEADER_BYTES + payload.len()).sum());
+        let mut bytes = Vec::with_capacity(
+            records
+                .iter()
+                .map(|(_, payload)| record::HEADER_BYTES + payload.len())
+                .sum(),
+        );
         let mut locations = Vec::with_capacity(records.len());
         for (index, payload) in records {
-            locations.push(RecordLocation { index: *index, offset: durable_bytes + bytes.len() as u64 });
+            locations.push(RecordLocation {
+                index: *index,
+                offset: durable_bytes + bytes.len() as u64,
+            });
             record::encode(&mut bytes, durable_bytes, *index, payload);
         }
         let records_bytes = bytes.len() as u64;
         let end = durable_bytes + records_bytes;
         let (file, file_bytes) = match &mut self.file {
             Some(open) => open,
-            none => none.insert((self.disk.open(&path, OpenMode::Existing).map_err(LogError::io(&path))?, durable_bytes)),
+            none => none.insert((
+                self.disk
+                    .open(&path, OpenMode::Existing)
+                    .map_err(LogError::io(&path))?,
+                durable_bytes,
+            )),
         };
         if end > *file_bytes {
-            *file_bytes = end.max(self.segment_bytes.min(end + self.segment_bytes / PREALLOCATION_STEPS));
+            *file_bytes = end.max(
+                self.segment_bytes
+                    .min(end + self.segment_bytes / PREALLOCATION_STEPS),
+            );
             bytes.resize((*file_bytes - durable_bytes) as usize, 0);
         }
-        file.write_at(&bytes, durable_bytes).map_err(LogError::io(&path))?;
+        file.write_at(&bytes, durable_bytes)
+            .map_err(LogError::io(&path))?;
         if !is_planted(Fault::AcknowledgedBeforeSync) {
-            file.sync(SyncMode::Data).await.map_err(LogError::io(&path))?;
+            file.sync(SyncMode::Data)
+                .await
+                .map_err(LogError::io(&path))?;
         }
         self.segments.add_records(locations, records_bytes);
         Ok(())
@@ -204,7 +281,9 @@ impl<D: Disk> Writer<D> {
     /// Starts a new segment file.
     async fn begin(&mut self, first: u64) -> Result<PathBuf, LogError> {
         let path = segment::path_of(&self.dir, first);
-        self.disk.open(&path, OpenMode::New).map_err(LogError::io(&path))?;
+        self.disk
+            .open(&path, OpenMode::New)
+            .map_err(LogError::io(&path))?;
         durable::sync_dir(&self.disk, &self.dir).await?;
         self.segments.add_segment(path.clone());
         self.file = None;
@@ -226,7 +305,10 @@ impl<D: Disk> Writer<D> {
                     durable::sync_dir(&self.disk, &self.dir).await?;
                 }
                 TruncateStep::Tail(path, len_bytes) => {
-                    let mut file = self.disk.open(&path, OpenMode::Existing).map_err(LogError::io(&path))?;
+                    let mut file = self
+                        .disk
+                        .open(&path, OpenMode::Existing)
+                        .map_err(LogError::io(&path))?;
                     file.set_len(len_bytes).map_err(LogError::io(&path))?;
                     return file.sync(SyncMode::All).await.map_err(LogError::io(&path));
                 }
@@ -243,6 +325,10 @@ impl<D: Disk> Writer<D> {
         for path in &gone {
             self.disk.remove(path).map_err(LogError::io(path))?;
         }
-        if gone.is_empty() { Ok(()) } else { durable::sync_dir(&self.disk, &self.dir).await }
+        if gone.is_empty() {
+            Ok(())
+        } else {
+            durable::sync_dir(&self.disk, &self.dir).await
+        }
     }
 }

@@ -27,58 +27,126 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 /// # Errors
 /// `forbidden` for anyone but people, `refused` with the reason if the change is not possible now,
 /// `unavailable` if this node is not the leader.
-pub async fn change<C: Host>(node: &Node<C>, who: Principal, request: MemberRequest) -> Result<MembersView, Problem> {
+pub async fn change<C: Host>(
+    node: &Node<C>,
+    who: Principal,
+    request: MemberRequest,
+) -> Result<MembersView, Problem> {
     let MemberRequest { request_id, change } = request;
     if !matches!(who, Principal::Human(_)) {
-        return Err(Problem::forbidden(WHAT, format!("{who} may not change the coordinator's nodes: this requires a human principal")));
+        return Err(Problem::forbidden(
+            WHAT,
+            format!(
+                "{who} may not change the coordinator's nodes: this requires a human principal"
+            ),
+        ));
     }
     if let MemberChange::Add { address, .. } = &change {
-        address.parse::<Address>().map_err(|why| Problem::bad_request(WHAT, why))?;
+        address
+            .parse::<Address>()
+            .map_err(|why| Problem::bad_request(WHAT, why))?;
     }
     if node.leader().await != Some(node.id) {
-        return Err(Problem::unavailable(WHAT, "this node is not the leader: try another node"));
+        return Err(Problem::unavailable(
+            WHAT,
+            "this node is not the leader: try another node",
+        ));
     }
-    let _permit = node.changing_members.try_acquire().map_err(|_| Problem::full(WHAT))?;
+    let _permit = node
+        .changing_members
+        .try_acquire()
+        .map_err(|_| Problem::full(WHAT))?;
     finish_joint_consensus(node).await?;
     let since = membership_log_id(node);
-    let step = next_step(&view(node), node.id, &change).map_err(|why| Problem::refused(WHAT, why))?;
+    let step =
+        next_step(&view(node), node.id, &change).map_err(|why| Problem::refused(WHAT, why))?;
     let command = Command::ChangeMembers { change };
-    let request = Request { request_id, command: command.clone() };
-    let encoded = EncodedRequest::new(&request).map_err(|e| Problem::internal(WHAT, e.to_string()))?;
+    let request = Request {
+        request_id,
+        command: command.clone(),
+    };
+    let encoded =
+        EncodedRequest::new(&request).map_err(|e| Problem::internal(WHAT, e.to_string()))?;
     match writes::propose(node, who.clone(), encoded).await? {
         Answer::Refused { violations } => {
             let reasons: Vec<_> = violations.into_iter().map(|v| v.reason).collect();
             return Err(Problem::refused(WHAT, reasons.join("; ")));
         }
-        answer => tracing::info!(by = %who, ?command, ?step, ?answer, "changing the group's members"),
+        answer => {
+            tracing::info!(by = %who, ?command, ?step, ?answer, "changing the group's members")
+        }
     }
     run(node, step, since).await?;
     Ok(view(node))
 }
 
 fn membership_log_id<C: Host>(node: &Node<C>) -> Option<LogId> {
-    *node.raft.server_metrics().borrow_watched().membership_config.log_id()
+    *node
+        .raft
+        .server_metrics()
+        .borrow_watched()
+        .membership_config
+        .log_id()
 }
 
 /// Completes a change whose leader failed halfway. Until then the group needs majorities of both
 /// the old and the new voters.
 async fn finish_joint_consensus<C: Host>(node: &Node<C>) -> Result<(), Problem> {
-    let joint = node.raft.server_metrics().borrow_watched().membership_config.get_joint_config().len() > 1;
-    if joint { commit(node, ChangeMembers::AddVoterIds(BTreeSet::new()), false, membership_log_id(node)).await } else { Ok(()) }
+    let joint = node
+        .raft
+        .server_metrics()
+        .borrow_watched()
+        .membership_config
+        .get_joint_config()
+        .len()
+        > 1;
+    if joint {
+        commit(
+            node,
+            ChangeMembers::AddVoterIds(BTreeSet::new()),
+            false,
+            membership_log_id(node),
+        )
+        .await
+    } else {
+        Ok(())
+    }
 }
 
 async fn run<C: Host>(node: &Node<C>, step: Step, since: Option<LogId>) -> Result<(), Problem> {
     match step {
         Step::Nothing => Ok(()),
         Step::AddLearner { id, address } => {
-            commit(node, ChangeMembers::AddNodes(BTreeMap::from([(id, BasicNode::new(address))])), true, since).await
+            commit(
+                node,
+                ChangeMembers::AddNodes(BTreeMap::from([(id, BasicNode::new(address))])),
+                true,
+                since,
+            )
+            .await
         }
-        Step::Voters(voters) => commit(node, ChangeMembers::ReplaceAllVoters(voters), false, since).await,
-        Step::DropLearner(id) => commit(node, ChangeMembers::RemoveNodes(BTreeSet::from([id])), false, since).await,
-        Step::Lead { to, continue_change } => {
+        Step::Voters(voters) => {
+            commit(node, ChangeMembers::ReplaceAllVoters(voters), false, since).await
+        }
+        Step::DropLearner(id) => {
+            commit(
+                node,
+                ChangeMembers::RemoveNodes(BTreeSet::from([id])),
+                false,
+                since,
+            )
+            .await
+        }
+        Step::Lead {
+            to,
+            continue_change,
+        } => {
             transfer_leadership(node, to).await?;
             if continue_change {
-                Err(Problem::unavailable(WHAT, format!("leadership moved to node {to}: retry there to complete the change")))
+                Err(Problem::unavailable(
+                    WHAT,
+                    format!("leadership moved to node {to}: retry there to complete the change"),
+                ))
             } else {
                 Ok(())
             }
@@ -86,20 +154,33 @@ async fn run<C: Host>(node: &Node<C>, step: Step, since: Option<LogId>) -> Resul
     }
 }
 
-async fn commit<C: Host>(node: &Node<C>, change: ChangeMembers<u64, BasicNode>, retain: bool, since: Option<LogId>) -> Result<(), Problem> {
-    let unchanged = [Precondition::LastMembershipLogId { last_membership_log_id: since }];
+async fn commit<C: Host>(
+    node: &Node<C>,
+    change: ChangeMembers<u64, BasicNode>,
+    retain: bool,
+    since: Option<LogId>,
+) -> Result<(), Problem> {
+    let unchanged = [Precondition::LastMembershipLogId {
+        last_membership_log_id: since,
+    }];
     let changing = node.raft.change_membership_if(change, retain, unchanged);
     match C::timeout(STEP_TIMEOUT, changing).await {
         Err(_) => Err(Problem::timeout(WHAT)),
         Ok(Ok(_)) => Ok(()),
-        Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
-            Err(Problem::unavailable(WHAT, "this node is not the leader any more"))
-        }
+        Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Err(
+            Problem::unavailable(WHAT, "this node is not the leader any more"),
+        ),
         // The next leader may still commit it.
-        Ok(Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)))) => Err(Problem::timeout(WHAT)),
-        Ok(Err(RaftError::APIError(error))) => {
-            Err(Problem::refused(WHAT, format!("{error}: another membership change is in progress; check the members before retrying")))
+        Ok(Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)))) => {
+            Err(Problem::timeout(WHAT))
         }
+        Ok(Err(RaftError::APIError(error))) => Err(Problem::refused(
+            WHAT,
+            format!(
+                "{error}: another membership change is in progress; check the members before \
+                 retrying"
+            ),
+        )),
         Ok(Err(error)) => Err(Problem::unavailable(WHAT, error.to_string())),
     }
 }
@@ -107,10 +188,19 @@ async fn commit<C: Host>(node: &Node<C>, change: ChangeMembers<u64, BasicNode>, 
 /// Transfers leadership. This node accepts no commands from now on. If the target does not take
 /// over, the others elect a leader within one election timeout.
 async fn transfer_leadership<C: Host>(node: &Node<C>, to: u64) -> Result<(), Problem> {
-    node.raft.trigger().transfer_leader(to).await.map_err(|e| Problem::unavailable(WHAT, e.to_string()))?;
+    node.raft
+        .trigger()
+        .transfer_leader(to)
+        .await
+        .map_err(|e| Problem::unavailable(WHAT, e.to_string()))?;
     let me = node.id;
     let wait = node.raft.wait(Some(STEP_TIMEOUT));
-    let led = wait.metrics(|m| m.current_leader.is_some_and(|leader| leader != me), "another node leads").await;
+    let led = wait
+        .metrics(
+            |m| m.current_leader.is_some_and(|leader| leader != me),
+            "another node leads",
+        )
+        .await;
     let leader = led.map_err(|_| Problem::timeout(WHAT))?.current_leader;
     if leader == Some(to) {
         return Ok(());
@@ -118,7 +208,8 @@ async fn transfer_leadership<C: Host>(node: &Node<C>, to: u64) -> Result<(), Pro
     Err(Problem::unavailable(
         WHAT,
         format!(
-            "leadership should have moved to node {to}, but node {} was elected: check the members before retrying",
+            "leadership should have moved to node {to}, but node {} was elected: check the \
+             members before retrying",
             leader.unwrap_or_default()
         ),
     ))

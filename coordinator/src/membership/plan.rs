@@ -36,12 +36,23 @@ pub enum Step {
 /// # Errors
 /// Returns why the change is not possible now, and what to do first.
 pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<Step, String> {
-    let voters: BTreeSet<u64> = view.members.iter().filter(|m| m.role == MemberRole::Voter).map(|m| m.id).collect();
+    let voters: BTreeSet<u64> = view
+        .members
+        .iter()
+        .filter(|m| m.role == MemberRole::Voter)
+        .map(|m| m.id)
+        .collect();
     match change {
         MemberChange::Add { id, address } => match view.member(*id) {
-            None => Ok(Step::AddLearner { id: *id, address: address.clone() }),
+            None => Ok(Step::AddLearner {
+                id: *id,
+                address: address.clone(),
+            }),
             Some(known) if known.address == *address => Ok(Step::Nothing),
-            Some(known) => Err(format!("node {id} is already a member at {}", known.address)),
+            Some(known) => Err(format!(
+                "node {id} is already a member at {}",
+                known.address
+            )),
         },
         MemberChange::Promote { id } => {
             let learner = member(view, *id)?;
@@ -57,7 +68,9 @@ pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<S
             Some(MemberRole::Voter) => {
                 let left: BTreeSet<u64> = voters.iter().copied().filter(|v| v != id).collect();
                 if left.is_empty() {
-                    return Err(format!("node {id} is the only voter: promote another first"));
+                    return Err(format!(
+                        "node {id} is the only voter: promote another first"
+                    ));
                 }
                 change_voters(view, me, left, *id)
             }
@@ -69,9 +82,16 @@ pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<S
                 return Ok(Step::Nothing);
             }
             check_up_to_date(newcomer)?;
-            let voters = voters.iter().copied().filter(|v| v != old).chain([*new]).collect();
+            let voters = voters
+                .iter()
+                .copied()
+                .filter(|v| v != old)
+                .chain([*new])
+                .collect();
             match view.member(*old).map(|m| m.role) {
-                Some(MemberRole::Learner) => Err(format!("node {old} is not a voter: remove it and promote {new}")),
+                Some(MemberRole::Learner) => Err(format!(
+                    "node {old} is not a voter: remove it and promote {new}"
+                )),
                 _ => change_voters(view, me, voters, *old),
             }
         }
@@ -80,13 +100,21 @@ pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<S
                 Some(to) => successor(view, me, &voters, Some(*to))?,
                 None => successor(view, me, &voters, None)?,
             };
-            Ok(if to == me { Step::Nothing } else { Step::Lead { to, continue_change: false } })
+            Ok(if to == me {
+                Step::Nothing
+            } else {
+                Step::Lead {
+                    to,
+                    continue_change: false,
+                }
+            })
         }
     }
 }
 
 fn member(view: &MembersView, id: u64) -> Result<&MemberView, String> {
-    view.member(id).ok_or_else(|| format!("the group has no member {id}: add it first"))
+    view.member(id)
+        .ok_or_else(|| format!("the group has no member {id}: add it first"))
 }
 
 fn is_responsive(member: &MemberView) -> bool {
@@ -96,25 +124,46 @@ fn is_responsive(member: &MemberView) -> bool {
 fn check_up_to_date(member: &MemberView) -> Result<(), String> {
     let id = member.id;
     if !is_responsive(member) {
-        return Err(format!("node {id} does not answer the leader: start it and check that it is reachable at {}", member.address));
+        return Err(format!(
+            "node {id} does not answer the leader: start it and check that it is reachable at {}",
+            member.address
+        ));
     }
     match member.behind {
         Some(behind) if behind <= BEHIND_MAX => Ok(()),
-        Some(behind) => Err(format!("node {id} is {behind} entries behind ({BEHIND_MAX} are allowed): wait until it has caught up")),
-        None => Err(format!("the replication lag of node {id} is not known yet: retry in a moment")),
+        Some(behind) => Err(format!(
+            "node {id} is {behind} entries behind ({BEHIND_MAX} are allowed): wait until it has \
+             caught up"
+        )),
+        None => Err(format!(
+            "the replication lag of node {id} is not known yet: retry in a moment"
+        )),
     }
 }
 
 /// Checks that a majority of the new voters is running, because the change would stop the group
 /// otherwise. `moving` is the node that gains or loses its vote. If that is the leader, it
 /// transfers leadership first.
-fn change_voters(view: &MembersView, me: u64, voters: BTreeSet<u64>, moving: u64) -> Result<Step, String> {
-    let responsive = voters.iter().filter(|id| view.member(**id).is_some_and(is_responsive)).count();
+fn change_voters(
+    view: &MembersView,
+    me: u64,
+    voters: BTreeSet<u64>,
+    moving: u64,
+) -> Result<Step, String> {
+    let responsive = voters
+        .iter()
+        .filter(|id| view.member(**id).is_some_and(is_responsive))
+        .count();
     let needed = voters.len() / 2 + 1;
     if responsive < needed {
-        let unresponsive: Vec<_> = voters.iter().filter(|id| !view.member(**id).is_some_and(is_responsive)).map(u64::to_string).collect();
+        let unresponsive: Vec<_> = voters
+            .iter()
+            .filter(|id| !view.member(**id).is_some_and(is_responsive))
+            .map(u64::to_string)
+            .collect();
         return Err(format!(
-            "voters {} do not answer, and the group would need {needed} of {} after the change: start them first",
+            "voters {} do not answer, and the group would need {needed} of {} after the change: \
+             start them first",
             unresponsive.join(", "),
             voters.len()
         ));
@@ -123,16 +172,31 @@ fn change_voters(view: &MembersView, me: u64, voters: BTreeSet<u64>, moving: u64
         let to = successor(
             view,
             me,
-            &voters.iter().copied().filter(|id| view.member(*id).is_some_and(|m| m.role == MemberRole::Voter)).collect(),
+            &voters
+                .iter()
+                .copied()
+                .filter(|id| {
+                    view.member(*id)
+                        .is_some_and(|m| m.role == MemberRole::Voter)
+                })
+                .collect(),
             None,
         )?;
-        return Ok(Step::Lead { to, continue_change: true });
+        return Ok(Step::Lead {
+            to,
+            continue_change: true,
+        });
     }
     Ok(Step::Voters(voters))
 }
 
 /// Picks the next leader: the requested node, or the voter with the least replication lag.
-fn successor(view: &MembersView, me: u64, voters: &BTreeSet<u64>, wanted: Option<u64>) -> Result<u64, String> {
+fn successor(
+    view: &MembersView,
+    me: u64,
+    voters: &BTreeSet<u64>,
+    wanted: Option<u64>,
+) -> Result<u64, String> {
     if let Some(id) = wanted {
         let known = member(view, id)?;
         if known.role != MemberRole::Voter {
@@ -140,9 +204,16 @@ fn successor(view: &MembersView, me: u64, voters: &BTreeSet<u64>, wanted: Option
         }
         return check_up_to_date(known).map(|()| id);
     }
-    let others = view.members.iter().filter(|m| m.id != me && voters.contains(&m.id));
-    let ready = others.filter(|m| check_up_to_date(m).is_ok()).min_by_key(|m| (m.behind, m.id));
-    ready.map(|m| m.id).ok_or_else(|| "no other voter is up to date: start one, or wait until it has caught up".to_owned())
+    let others = view
+        .members
+        .iter()
+        .filter(|m| m.id != me && voters.contains(&m.id));
+    let ready = others
+        .filter(|m| check_up_to_date(m).is_ok())
+        .min_by_key(|m| (m.behind, m.id));
+    ready.map(|m| m.id).ok_or_else(|| {
+        "no other voter is up to date: start one, or wait until it has caught up".to_owned()
+    })
 }
 
 #[cfg(test)]
@@ -150,14 +221,24 @@ mod tests {
     use super::*;
 
     fn node(id: u64, role: MemberRole) -> MemberView {
-        MemberView { id, address: format!("h:{id}"), role, behind: Some(0), answered_ms_ago: Some(0) }
+        MemberView {
+            id,
+            address: format!("h:{id}"),
+            role,
+            behind: Some(0),
+            answered_ms_ago: Some(0),
+        }
     }
 
     /// Voters 1 to 3 with leader 1, and learner 4.
     fn group() -> MembersView {
         let mut members: Vec<_> = (1..=3).map(|id| node(id, MemberRole::Voter)).collect();
         members.push(node(4, MemberRole::Learner));
-        MembersView { leader: Some(1), members, ..MembersView::default() }
+        MembersView {
+            leader: Some(1),
+            members,
+            ..MembersView::default()
+        }
     }
 
     fn with(change: impl FnOnce(&mut MembersView)) -> MembersView {
@@ -174,7 +255,10 @@ mod tests {
     fn skips_change_that_is_already_in_effect() {
         let view = group();
         for change in [
-            MemberChange::Add { id: 4, address: "h:4".into() },
+            MemberChange::Add {
+                id: 4,
+                address: "h:4".into(),
+            },
             MemberChange::Promote { id: 2 },
             MemberChange::Remove { id: 9 },
             MemberChange::Replace { old: 9, new: 3 },
@@ -182,17 +266,48 @@ mod tests {
         ] {
             assert_eq!(step(&view, change.clone()), Ok(Step::Nothing), "{change}");
         }
-        assert!(step(&view, MemberChange::Add { id: 4, address: "h:5".into() }).is_err());
+        assert!(
+            step(
+                &view,
+                MemberChange::Add {
+                    id: 4,
+                    address: "h:5".into()
+                }
+            )
+            .is_err()
+        );
     }
 
     #[test]
     fn promotes_only_responsive_up_to_date_learners() {
         let promote = || MemberChange::Promote { id: 4 };
-        assert_eq!(step(&group(), promote()), Ok(Step::Voters([1, 2, 3, 4].into())));
-        assert!(step(&with(|v| v.members[3].behind = Some(BEHIND_MAX + 1)), promote()).unwrap_err().contains("entries behind"));
-        assert!(step(&with(|v| v.members[3].behind = None), promote()).unwrap_err().contains("not known yet"));
-        assert!(step(&with(|v| v.members[3].answered_ms_ago = None), promote()).unwrap_err().contains("does not answer"));
-        assert!(step(&group(), MemberChange::Promote { id: 9 }).unwrap_err().contains("add it first"));
+        assert_eq!(
+            step(&group(), promote()),
+            Ok(Step::Voters([1, 2, 3, 4].into()))
+        );
+        assert!(
+            step(
+                &with(|v| v.members[3].behind = Some(BEHIND_MAX + 1)),
+                promote()
+            )
+            .unwrap_err()
+            .contains("entries behind")
+        );
+        assert!(
+            step(&with(|v| v.members[3].behind = None), promote())
+                .unwrap_err()
+                .contains("not known yet")
+        );
+        assert!(
+            step(&with(|v| v.members[3].answered_ms_ago = None), promote())
+                .unwrap_err()
+                .contains("does not answer")
+        );
+        assert!(
+            step(&group(), MemberChange::Promote { id: 9 })
+                .unwrap_err()
+                .contains("add it first")
+        );
     }
 
     #[test]
@@ -209,33 +324,84 @@ mod tests {
             Ok(Step::Voters([1, 3].into())),
             "an unresponsive voter can be removed"
         );
-        assert!(step(&one_away, MemberChange::Remove { id: 3 }).is_err(), "a voter that the quorum needs cannot be removed");
+        assert!(
+            step(&one_away, MemberChange::Remove { id: 3 }).is_err(),
+            "a voter that the quorum needs cannot be removed"
+        );
         let alone = with(|v| v.members.truncate(1));
-        assert!(step(&alone, MemberChange::Remove { id: 1 }).unwrap_err().contains("only voter"));
+        assert!(
+            step(&alone, MemberChange::Remove { id: 1 })
+                .unwrap_err()
+                .contains("only voter")
+        );
     }
 
     #[test]
     fn leader_transfers_leadership_before_its_removal() {
         let ahead = with(|v| v.members[1].behind = Some(7));
-        assert_eq!(step(&ahead, MemberChange::Remove { id: 1 }), Ok(Step::Lead { to: 3, continue_change: true }));
-        assert_eq!(step(&ahead, MemberChange::Replace { old: 1, new: 4 }), Ok(Step::Lead { to: 3, continue_change: true }));
-        assert_eq!(next_step(&ahead, 3, &MemberChange::Replace { old: 1, new: 4 }), Ok(Step::Voters([2, 3, 4].into())));
+        assert_eq!(
+            step(&ahead, MemberChange::Remove { id: 1 }),
+            Ok(Step::Lead {
+                to: 3,
+                continue_change: true
+            })
+        );
+        assert_eq!(
+            step(&ahead, MemberChange::Replace { old: 1, new: 4 }),
+            Ok(Step::Lead {
+                to: 3,
+                continue_change: true
+            })
+        );
+        assert_eq!(
+            next_step(&ahead, 3, &MemberChange::Replace { old: 1, new: 4 }),
+            Ok(Step::Voters([2, 3, 4].into()))
+        );
     }
 
     #[test]
     fn leadership_goes_to_a_voter_that_is_up_to_date() {
-        assert_eq!(step(&group(), MemberChange::Transfer { to: None }), Ok(Step::Lead { to: 2, continue_change: false }));
-        assert_eq!(step(&group(), MemberChange::Transfer { to: Some(3) }), Ok(Step::Lead { to: 3, continue_change: false }));
-        assert!(step(&group(), MemberChange::Transfer { to: Some(4) }).unwrap_err().contains("is not a voter: promote"));
+        assert_eq!(
+            step(&group(), MemberChange::Transfer { to: None }),
+            Ok(Step::Lead {
+                to: 2,
+                continue_change: false
+            })
+        );
+        assert_eq!(
+            step(&group(), MemberChange::Transfer { to: Some(3) }),
+            Ok(Step::Lead {
+                to: 3,
+                continue_change: false
+            })
+        );
+        assert!(
+            step(&group(), MemberChange::Transfer { to: Some(4) })
+                .unwrap_err()
+                .contains("is not a voter: promote")
+        );
         let late = with(|v| v.members[1].behind = Some(BEHIND_MAX + 1));
-        assert_eq!(step(&late, MemberChange::Transfer { to: None }), Ok(Step::Lead { to: 3, continue_change: false }));
+        assert_eq!(
+            step(&late, MemberChange::Transfer { to: None }),
+            Ok(Step::Lead {
+                to: 3,
+                continue_change: false
+            })
+        );
         assert!(step(&late, MemberChange::Transfer { to: Some(2) }).is_err());
     }
 
     #[test]
     fn learner_can_be_removed_but_not_replaced() {
-        assert_eq!(step(&group(), MemberChange::Remove { id: 4 }), Ok(Step::DropLearner(4)));
+        assert_eq!(
+            step(&group(), MemberChange::Remove { id: 4 }),
+            Ok(Step::DropLearner(4))
+        );
         let five = with(|v| v.members.push(node(5, MemberRole::Learner)));
-        assert!(step(&five, MemberChange::Replace { old: 5, new: 4 }).unwrap_err().contains("is not a voter: remove"));
+        assert!(
+            step(&five, MemberChange::Replace { old: 5, new: 4 })
+                .unwrap_err()
+                .contains("is not a voter: remove")
+        );
     }
 }

@@ -21,9 +21,20 @@ pub async fn watch_for_removal<C: Host>(node: Arc<Node<C>>) {
         if node.raft.is_leader() {
             continue;
         }
-        let membership = node.raft.server_metrics().borrow_watched().membership_config.clone();
-        let others: Vec<u64> = membership.nodes().map(|(id, _)| *id).filter(|id| *id != node.id).collect();
-        let Some(other) = others.get(turn % others.len().max(1)) else { continue };
+        let membership = node
+            .raft
+            .server_metrics()
+            .borrow_watched()
+            .membership_config
+            .clone();
+        let others: Vec<u64> = membership
+            .nodes()
+            .map(|(id, _)| *id)
+            .filter(|id| *id != node.id)
+            .collect();
+        let Some(other) = others.get(turn % others.len().max(1)) else {
+            continue;
+        };
         let answer = node.peers.members(*other, CALL_TIMEOUT).await;
         if answer.is_ok_and(|view| view.removed.contains(&node.id)) {
             break;
@@ -33,7 +44,8 @@ pub async fn watch_for_removal<C: Host>(node: Arc<Node<C>>) {
     if node.removed.set(()).is_ok() {
         tracing::error!(
             node = node.id,
-            "this node was removed from its group and no longer participates; shut it down and do not reuse its id"
+            "this node was removed from its group and no longer participates; shut it down and do \
+             not reuse its id"
         );
     }
 }

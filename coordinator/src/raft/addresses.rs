@@ -25,24 +25,43 @@ impl FromStr for Address {
     fn from_str(text: &str) -> Result<Self, String> {
         let bad = || format!("`{text}` is not host:port");
         let (host, port) = text.rsplit_once(':').ok_or_else(bad)?;
-        let port = port.parse().ok().filter(|port| *port != 0).ok_or_else(bad)?;
+        let port = port
+            .parse()
+            .ok()
+            .filter(|port| *port != 0)
+            .ok_or_else(bad)?;
         let host = match host.strip_prefix('[') {
-            Some(inner) => inner.strip_suffix(']').filter(|h| h.contains(':')).ok_or_else(bad)?,
-            None if host.contains(':') => return Err(format!("`{text}` is not host:port: write an IPv6 address in brackets")),
+            Some(inner) => inner
+                .strip_suffix(']')
+                .filter(|h| h.contains(':'))
+                .ok_or_else(bad)?,
+            None if host.contains(':') => {
+                return Err(format!(
+                    "`{text}` is not host:port: write an IPv6 address in brackets"
+                ));
+            }
             None => host,
         };
-        let plain = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'-' | b'_' | b':' | b'%');
+        let plain =
+            |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'-' | b'_' | b':' | b'%');
         if host.is_empty() || host.len() > HOST_BYTES_MAX || !host.bytes().all(plain) {
             return Err(bad());
         }
-        Ok(Self { host: host.to_owned(), port })
+        Ok(Self {
+            host: host.to_owned(),
+            port,
+        })
     }
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { host, port } = self;
-        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+        if host.contains(':') {
+            write!(f, "[{host}]:{port}")
+        } else {
+            write!(f, "{host}:{port}")
+        }
     }
 }
 
@@ -61,27 +80,46 @@ impl AddressBook {
     /// # Errors
     /// Names the node whose address is not `host:port`.
     pub fn new(configured: &BTreeMap<u64, String>) -> Result<Self, String> {
-        let read = |(id, text): (&u64, &String)| text.parse().map(|address| (*id, address)).map_err(|why| format!("node {id}: {why}"));
-        Ok(Self { configured: Arc::new(configured.iter().map(read).collect::<Result<_, _>>()?), members: Arc::default() })
+        let read = |(id, text): (&u64, &String)| {
+            text.parse()
+                .map(|address| (*id, address))
+                .map_err(|why| format!("node {id}: {why}"))
+        };
+        Ok(Self {
+            configured: Arc::new(configured.iter().map(read).collect::<Result<_, _>>()?),
+            members: Arc::default(),
+        })
     }
 
     #[must_use]
     pub fn of(&self, node: u64) -> Option<Address> {
-        let member = || self.members.read().unwrap_or_else(PoisonError::into_inner).get(&node).cloned();
+        let member = || {
+            self.members
+                .read()
+                .unwrap_or_else(PoisonError::into_inner)
+                .get(&node)
+                .cloned()
+        };
         self.configured.get(&node).cloned().or_else(member)
     }
 
     /// Replaces the addresses from the membership.
     pub fn learn(&self, membership: &Membership) {
         // The API rejects invalid addresses, but logs of older versions may contain them.
-        let members = membership.nodes().filter_map(|(id, node)| Some((*id, node.addr.parse().ok()?))).collect();
+        let members = membership
+            .nodes()
+            .filter_map(|(id, node)| Some((*id, node.addr.parse().ok()?)))
+            .collect();
         *self.members.write().unwrap_or_else(PoisonError::into_inner) = members;
     }
 
     /// Adds the address of one node, for a call made before the whole membership is known.
     pub fn learn_one(&self, node: u64, address: &str) {
         if let Ok(address) = address.parse() {
-            self.members.write().unwrap_or_else(PoisonError::into_inner).insert(node, address);
+            self.members
+                .write()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(node, address);
         }
     }
 }
@@ -103,27 +141,58 @@ mod tests {
             assert_eq!((address.host.as_str(), address.port), (host, port));
             assert_eq!(address.to_string(), text);
         }
-        for bad in
-            ["", "a", "a:", ":1", "a:0", "a:65536", "a:x", "::1:7", "[::1]", "[a]:1", "[::1:7", "a b:1", "a/b:1", "https://a:1", "a@b:1"]
-        {
+        for bad in [
+            "",
+            "a",
+            "a:",
+            ":1",
+            "a:0",
+            "a:65536",
+            "a:x",
+            "::1:7",
+            "[::1]",
+            "[a]:1",
+            "[::1:7",
+            "a b:1",
+            "a/b:1",
+            "https://a:1",
+            "a@b:1",
+        ] {
             assert!(bad.parse::<Address>().is_err(), "{bad}");
         }
-        assert!(format!("{}:1", "a".repeat(HOST_BYTES_MAX + 1)).parse::<Address>().is_err());
+        assert!(
+            format!("{}:1", "a".repeat(HOST_BYTES_MAX + 1))
+                .parse::<Address>()
+                .is_err()
+        );
     }
 
     #[test]
     fn configured_address_overrides_membership() {
         let book = AddressBook::new(&BTreeMap::from([(1, "configured:1".to_owned())])).unwrap();
         let nodes = |list: &[(u64, &str)]| {
-            let nodes: BTreeMap<u64, BasicNode> = list.iter().map(|(id, addr)| (*id, BasicNode::new(*addr))).collect();
+            let nodes: BTreeMap<u64, BasicNode> = list
+                .iter()
+                .map(|(id, addr)| (*id, BasicNode::new(*addr)))
+                .collect();
             Membership::new(vec![nodes.keys().copied().collect()], nodes).unwrap()
         };
         let at = |id| book.of(id).map(|a| a.to_string());
         assert_eq!((at(1), at(2)), (Some("configured:1".into()), None));
         book.learn(&nodes(&[(1, "log:1"), (2, "log:2"), (3, "no address")]));
-        assert_eq!((at(1), at(2), at(3)), (Some("configured:1".into()), Some("log:2".into()), None));
+        assert_eq!(
+            (at(1), at(2), at(3)),
+            (Some("configured:1".into()), Some("log:2".into()), None)
+        );
         book.learn(&nodes(&[(4, "log:4")]));
-        assert_eq!((at(1), at(2), at(4)), (Some("configured:1".into()), None, Some("log:4".into())));
-        assert!(AddressBook::new(&BTreeMap::from([(1, "nowhere".to_owned())])).unwrap_err().contains("node 1"));
+        assert_eq!(
+            (at(1), at(2), at(4)),
+            (Some("configured:1".into()), None, Some("log:4".into()))
+        );
+        assert!(
+            AddressBook::new(&BTreeMap::from([(1, "nowhere".to_owned())]))
+                .unwrap_err()
+                .contains("node 1")
+        );
     }
 }

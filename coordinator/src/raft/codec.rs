@@ -69,7 +69,10 @@ fn take<T: for<'a> Deserialize<'a>>(bytes: &mut Bytes) -> Result<T, CodecError> 
 
 /// Appends an encoded entry to `out`.
 pub fn put_entry(out: &mut Vec<u8>, entry: &Entry) -> Result<(), CodecError> {
-    let head = |kind| EntryHead { log_id: entry.log_id, kind };
+    let head = |kind| EntryHead {
+        log_id: entry.log_id,
+        kind,
+    };
     match &entry.payload {
         EntryPayload::Blank => put(out, &head(Kind::Blank))?,
         EntryPayload::Normal(proposed) => {
@@ -92,15 +95,28 @@ pub fn entry(mut bytes: Bytes) -> Result<Entry, CodecError> {
         Kind::Blank if bytes.is_empty() => EntryPayload::Blank,
         Kind::Blank => return Err(CodecError::Long(bytes.len())),
         Kind::Command => EntryPayload::Normal(LogCommand::from_bytes(bytes)),
-        Kind::Membership => EntryPayload::Membership(serde_json::from_slice::<Membership<u64, BasicNode>>(&bytes)?),
+        Kind::Membership => EntryPayload::Membership(serde_json::from_slice::<
+            Membership<u64, BasicNode>,
+        >(&bytes)?),
     };
     Ok(Entry { log_id, payload })
 }
 
 /// Appends an encoded append request to `out`.
-pub fn put_append(out: &mut Vec<u8>, message: &AppendEntriesRequest<TypeConfig>) -> Result<(), CodecError> {
+pub fn put_append(
+    out: &mut Vec<u8>,
+    message: &AppendEntriesRequest<TypeConfig>,
+) -> Result<(), CodecError> {
     let entries = u32::try_from(message.entries.len()).unwrap_or(u32::MAX);
-    put(out, &AppendHead { vote: message.vote, prev_log_id: message.prev_log_id, leader_commit: message.leader_commit, entries })?;
+    put(
+        out,
+        &AppendHead {
+            vote: message.vote,
+            prev_log_id: message.prev_log_id,
+            leader_commit: message.leader_commit,
+            entries,
+        },
+    )?;
     for entry in &message.entries {
         let at = out.len();
         out.put_u32_le(0);
@@ -113,7 +129,12 @@ pub fn put_append(out: &mut Vec<u8>, message: &AppendEntriesRequest<TypeConfig>)
 
 /// Decodes an append request.
 pub fn append(mut bytes: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, CodecError> {
-    let AppendHead { vote, prev_log_id, leader_commit, entries: count } = take(&mut bytes)?;
+    let AppendHead {
+        vote,
+        prev_log_id,
+        leader_commit,
+        entries: count,
+    } = take(&mut bytes)?;
     let mut entries = Vec::new();
     for _ in 0..count {
         let len = bytes.try_get_u32_le().map_err(|_| CodecError::Short)? as usize;
@@ -125,11 +146,19 @@ pub fn append(mut bytes: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, Code
     if !bytes.is_empty() {
         return Err(CodecError::Long(bytes.len()));
     }
-    Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+    Ok(AppendEntriesRequest {
+        vote,
+        prev_log_id,
+        entries,
+        leader_commit,
+    })
 }
 
 /// Appends a follower's encoded response to `out`.
-pub fn put_append_response(out: &mut Vec<u8>, answer: &AppendEntriesResponse<TypeConfig>) -> Result<(), postcard::Error> {
+pub fn put_append_response(
+    out: &mut Vec<u8>,
+    answer: &AppendEntriesResponse<TypeConfig>,
+) -> Result<(), postcard::Error> {
     put(out, answer)
 }
 
@@ -145,14 +174,25 @@ mod tests {
 
     fn entries() -> Vec<Entry> {
         let id = |index| openraft::testing::log_id::<TypeConfig>(7, 2, index);
-        let encoded = EncodedRequest::new(&Request { request_id: "r".into(), command: Command::Tick }).unwrap();
+        let encoded = EncodedRequest::new(&Request {
+            request_id: "r".into(),
+            command: Command::Tick,
+        })
+        .unwrap();
         let command = LogCommand::new(Principal::Node(2), encoded, None, Timestamp(4)).unwrap();
-        let nodes: BTreeMap<u64, BasicNode> = [(1, BasicNode::new("a:1")), (2, BasicNode::new("b:2"))].into();
+        let nodes: BTreeMap<u64, BasicNode> =
+            [(1, BasicNode::new("a:1")), (2, BasicNode::new("b:2"))].into();
         let membership = Membership::new(vec![BTreeSet::from([1])], nodes).unwrap();
         vec![
             Entry::new_blank(id(300)),
-            Entry { log_id: id(301), payload: EntryPayload::Normal(command) },
-            Entry { log_id: id(302), payload: EntryPayload::Membership(membership) },
+            Entry {
+                log_id: id(301),
+                payload: EntryPayload::Normal(command),
+            },
+            Entry {
+                log_id: id(302),
+                payload: EntryPayload::Membership(membership),
+            },
         ]
     }
 
@@ -179,10 +219,19 @@ mod tests {
         let mut bytes = Vec::new();
         put_append(&mut bytes, &message).unwrap();
         let read = append(bytes.clone().into()).unwrap();
-        assert_eq!((read.vote, read.prev_log_id, read.leader_commit), (message.vote, message.prev_log_id, message.leader_commit));
-        assert_eq!(read.entries.iter().map(text).collect::<Vec<_>>(), message.entries.iter().map(text).collect::<Vec<_>>());
+        assert_eq!(
+            (read.vote, read.prev_log_id, read.leader_commit),
+            (message.vote, message.prev_log_id, message.leader_commit)
+        );
+        assert_eq!(
+            read.entries.iter().map(text).collect::<Vec<_>>(),
+            message.entries.iter().map(text).collect::<Vec<_>>()
+        );
         for cut in 0..bytes.len() {
-            assert!(append(Bytes::copy_from_slice(&bytes[..cut])).is_err(), "cut at {cut}");
+            assert!(
+                append(Bytes::copy_from_slice(&bytes[..cut])).is_err(),
+                "cut at {cut}"
+            );
         }
         bytes.push(0);
         assert!(append(bytes.into()).is_err());
@@ -191,7 +240,10 @@ mod tests {
     /// Existing logs contain these bytes, so the encoding must not change.
     #[test]
     fn command_encoding_is_stable() {
-        let request = Request { request_id: "r".into(), command: Command::Tick };
+        let request = Request {
+            request_id: "r".into(),
+            command: Command::Tick,
+        };
         let text = hex::encode(r#"{"request_id":"r","command":{"command":"tick"}}"#);
         for (principal, encoded) in [
             (Principal::Agent(AgentKind::SecOps), "0002"),
@@ -203,12 +255,31 @@ mod tests {
             (Principal::Gateway, "06"),
         ] {
             let proposer = Some(Proposer { node: 1, term: 2 });
-            let command = LogCommand::new(principal.clone(), EncodedRequest::new(&request).unwrap(), proposer, Timestamp(-1)).unwrap();
+            let command = LogCommand::new(
+                principal.clone(),
+                EncodedRequest::new(&request).unwrap(),
+                proposer,
+                Timestamp(-1),
+            )
+            .unwrap();
             let log_id = openraft::testing::log_id::<TypeConfig>(7, 2, 300);
             let mut bytes = Vec::new();
-            put_entry(&mut bytes, &Entry { log_id, payload: EntryPayload::Normal(command) }).unwrap();
-            assert_eq!(hex::encode(&bytes), format!("07ac0201{encoded}01010201{text}"), "{principal}");
-            let EntryPayload::Normal(read) = entry(bytes.into()).unwrap().payload else { panic!("{principal}") };
+            put_entry(
+                &mut bytes,
+                &Entry {
+                    log_id,
+                    payload: EntryPayload::Normal(command),
+                },
+            )
+            .unwrap();
+            assert_eq!(
+                hex::encode(&bytes),
+                format!("07ac0201{encoded}01010201{text}"),
+                "{principal}"
+            );
+            let EntryPayload::Normal(read) = entry(bytes.into()).unwrap().payload else {
+                panic!("{principal}")
+            };
             assert_eq!(read.read().unwrap().0.principal, principal);
         }
     }
@@ -224,7 +295,10 @@ mod tests {
         ] {
             let mut bytes = Vec::new();
             put_append_response(&mut bytes, &answer).unwrap();
-            assert_eq!(decode_exact::<AppendEntriesResponse<TypeConfig>>(&bytes).unwrap(), answer);
+            assert_eq!(
+                decode_exact::<AppendEntriesResponse<TypeConfig>>(&bytes).unwrap(),
+                answer
+            );
         }
     }
 }

@@ -51,32 +51,61 @@ impl Dialer {
     ///
     /// # Errors
     /// Returns an error if the certificates cannot be used.
-    pub fn new(identity: &Identity, addresses: AddressBook, greeting: Greeting) -> Result<Self, TlsError> {
+    pub fn new(
+        identity: &Identity,
+        addresses: AddressBook,
+        greeting: Greeting,
+    ) -> Result<Self, TlsError> {
         let mut config = identity.client()?;
         config.alpn_protocols = vec![ALPN.to_vec()];
-        Ok(Self { tls: TlsConnector::from(Arc::new(config)), addresses, greeting })
+        Ok(Self {
+            tls: TlsConnector::from(Arc::new(config)),
+            addresses,
+            greeting,
+        })
     }
 
     async fn dial(&self, node: u64) -> Result<Arc<Connection>, String> {
-        let address = self.addresses.of(node).ok_or("its address is not known here")?;
-        let stream = TcpStream::connect((address.host.as_str(), address.port)).await.map_err(|e| format!("{address}: {e}"))?;
+        let address = self
+            .addresses
+            .of(node)
+            .ok_or("its address is not known here")?;
+        let stream = TcpStream::connect((address.host.as_str(), address.port))
+            .await
+            .map_err(|e| format!("{address}: {e}"))?;
         stream.set_nodelay(true).map_err(|e| e.to_string())?;
         // The certificate must belong to the requested node, whatever the address.
         let name = ServerName::try_from(pki::node_host(node)).map_err(|e| e.to_string())?;
-        let mut stream = self.tls.connect(name, stream).await.map_err(|e| format!("{address}: {e}"))?;
-        let presented = stream.get_ref().1.peer_certificates().and_then(|c| c.first()).ok_or("it presented no certificate")?;
+        let mut stream = self
+            .tls
+            .connect(name, stream)
+            .await
+            .map_err(|e| format!("{address}: {e}"))?;
+        let presented = stream
+            .get_ref()
+            .1
+            .peer_certificates()
+            .and_then(|c| c.first())
+            .ok_or("it presented no certificate")?;
         match principal_of(presented) {
             Ok(Principal::Node(presented)) if presented == node => {}
             other => return Err(format!("{address} is {other:?}, not node {node}")),
         }
         if stream.get_ref().1.alpn_protocol() != Some(ALPN) {
-            return Err(format!("{address} does not support the protocol {}", String::from_utf8_lossy(ALPN)));
+            return Err(format!(
+                "{address} does not support the protocol {}",
+                String::from_utf8_lossy(ALPN)
+            ));
         }
         let incoming = self.greet(&mut stream, node).await?;
         Ok(Connection::start(stream, incoming))
     }
 
-    async fn greet(&self, stream: &mut TlsStream<TcpStream>, node: u64) -> Result<FrameReader, String> {
+    async fn greet(
+        &self,
+        stream: &mut TlsStream<TcpStream>,
+        node: u64,
+    ) -> Result<FrameReader, String> {
         let (kind, body) = (self.greeting)(node);
         let mut out = Vec::new();
         frame::put(&mut out, 0, kind, |out: &mut Vec<u8>| {
@@ -90,7 +119,11 @@ impl Dialer {
         loop {
             if let Some(Frame { kind, body, .. }) = incoming.frame().map_err(|e| e.to_string())? {
                 incoming.allow_large_frames();
-                return if kind == 0 { Ok(incoming) } else { Err(String::from_utf8_lossy(&body).into_owned()) };
+                return if kind == 0 {
+                    Ok(incoming)
+                } else {
+                    Err(String::from_utf8_lossy(&body).into_owned())
+                };
             }
             if incoming.read(stream).await.map_err(|e| e.to_string())? == 0 {
                 return Err("it closed the connection without answering the greeting".to_owned());
@@ -117,8 +150,16 @@ pub struct Link {
 impl Link {
     /// Creates the link without connecting.
     pub fn new(node: u64, dialer: Arc<Dialer>) -> Self {
-        let backoff = Mutex::new(Backoff { pause_ms: PAUSE_MIN_MS, not_before: None });
-        Self { node, dialer, current: RwLock::default(), backoff }
+        let backoff = Mutex::new(Backoff {
+            pause_ms: PAUSE_MIN_MS,
+            not_before: None,
+        });
+        Self {
+            node,
+            dialer,
+            current: RwLock::default(),
+            backoff,
+        }
     }
 
     pub const fn node(&self) -> u64 {
@@ -126,7 +167,11 @@ impl Link {
     }
 
     fn open(&self) -> Option<Arc<Connection>> {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).clone().filter(|c| c.is_open())
+        self.current
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+            .filter(|c| c.is_open())
     }
 
     /// Returns the open connection, or opens a new one.
@@ -149,8 +194,12 @@ impl Link {
         let dialed = tokio::time::timeout(DIAL_TIMEOUT, self.dialer.dial(self.node)).await;
         match dialed.unwrap_or_else(|_| Err(format!("no connection within {DIAL_TIMEOUT:?}"))) {
             Ok(connection) => {
-                *backoff = Backoff { pause_ms: PAUSE_MIN_MS, not_before: None };
-                *self.current.write().unwrap_or_else(PoisonError::into_inner) = Some(connection.clone());
+                *backoff = Backoff {
+                    pause_ms: PAUSE_MIN_MS,
+                    not_before: None,
+                };
+                *self.current.write().unwrap_or_else(PoisonError::into_inner) =
+                    Some(connection.clone());
                 Ok(connection)
             }
             Err(why) => {
@@ -158,7 +207,10 @@ impl Link {
                 let jittered = jittered_ms(pause_ms);
                 *backoff = Backoff {
                     pause_ms: (pause_ms * 2).min(PAUSE_MAX_MS),
-                    not_before: Some((Instant::now() + Duration::from_millis(jittered), why.clone())),
+                    not_before: Some((
+                        Instant::now() + Duration::from_millis(jittered),
+                        why.clone(),
+                    )),
                 };
                 Err(CallError::Unreachable(self.node, why))
             }
@@ -174,7 +226,13 @@ impl Link {
         if let Some(connection) = self.open() {
             return Ok(connection);
         }
-        let not_before = self.backoff.lock().await.not_before.as_ref().map(|(until, _)| *until);
+        let not_before = self
+            .backoff
+            .lock()
+            .await
+            .not_before
+            .as_ref()
+            .map(|(until, _)| *until);
         if let Some(until) = not_before {
             tokio::time::sleep_until(until).await;
         }
@@ -193,9 +251,13 @@ impl Link {
     ) -> Result<Frame, CallError> {
         let begun = Instant::now();
         let connection = tokio::time::timeout(timeout, self.connection()).await;
-        let connection = connection.map_err(|_| CallError::Unreachable(self.node, format!("no connection within {timeout:?}")))??;
+        let connection = connection.map_err(|_| {
+            CallError::Unreachable(self.node, format!("no connection within {timeout:?}"))
+        })??;
         let sent = connection.send(kind, write).map_err(|e| self.failed(&e))?;
-        sent.answer(timeout.saturating_sub(begun.elapsed())).await.map_err(|e| self.failed(&e))
+        sent.answer(timeout.saturating_sub(begun.elapsed()))
+            .await
+            .map_err(|e| self.failed(&e))
     }
 
     /// Turns a lost call into an error that names the node.
@@ -206,7 +268,12 @@ impl Link {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        if let Some(connection) = self.current.get_mut().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(connection) = self
+            .current
+            .get_mut()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
+        {
             connection.end("this node closed the connection".to_owned());
         }
     }
@@ -216,6 +283,9 @@ impl Drop for Link {
 fn jittered_ms(pause_ms: u64) -> u64 {
     let mut seed = [0; 8];
     // Without randomness all nodes wait equally long, which is harmless.
-    let _ = rustls::crypto::ring::default_provider().secure_random.fill(&mut seed);
-    rand::rngs::SmallRng::seed_from_u64(u64::from_le_bytes(seed)).random_range(pause_ms / 2..=pause_ms)
+    let _ = rustls::crypto::ring::default_provider()
+        .secure_random
+        .fill(&mut seed);
+    rand::rngs::SmallRng::seed_from_u64(u64::from_le_bytes(seed))
+        .random_range(pause_ms / 2..=pause_ms)
 }

@@ -20,7 +20,10 @@ pub struct EncodedRequest {
 impl EncodedRequest {
     /// Parses a request from JSON.
     pub fn read(text: Bytes) -> Result<Self, serde_json::Error> {
-        Ok(Self { request: serde_json::from_slice(&text)?, text })
+        Ok(Self {
+            request: serde_json::from_slice(&text)?,
+            text,
+        })
     }
 
     /// Serialises a request created on this node.
@@ -77,20 +80,42 @@ impl LogCommand {
     ///
     /// # Errors
     /// Returns an error if the head cannot be serialised.
-    pub fn new(principal: Principal, encoded: EncodedRequest, proposer: Option<Proposer>, at: Timestamp) -> Result<Self, postcard::Error> {
+    pub fn new(
+        principal: Principal,
+        encoded: EncodedRequest,
+        proposer: Option<Proposer>,
+        at: Timestamp,
+    ) -> Result<Self, postcard::Error> {
         let EncodedRequest { request, text } = encoded;
-        let head = Head { principal, proposer, at };
+        let head = Head {
+            principal,
+            proposer,
+            at,
+        };
         let mut bytes = postcard::to_extend(&head, Vec::with_capacity(64 + text.len()))?;
         bytes.extend_from_slice(&text);
-        let parsed = (Attributed { principal: head.principal, request, proposer }, at);
-        Ok(Self(Arc::new(Inner { bytes: bytes.into(), parsed: Mutex::new(Some(Box::new(parsed))) })))
+        let parsed = (
+            Attributed {
+                principal: head.principal,
+                request,
+                proposer,
+            },
+            at,
+        );
+        Ok(Self(Arc::new(Inner {
+            bytes: bytes.into(),
+            parsed: Mutex::new(Some(Box::new(parsed))),
+        })))
     }
 
     /// Wraps a command read from the log or received from the leader. It is parsed when it is
     /// applied.
     #[must_use]
     pub fn from_bytes(bytes: Bytes) -> Self {
-        Self(Arc::new(Inner { bytes, parsed: Mutex::new(None) }))
+        Self(Arc::new(Inner {
+            bytes,
+            parsed: Mutex::new(None),
+        }))
     }
 
     /// Returns the replicated bytes.
@@ -110,12 +135,29 @@ impl LogCommand {
     /// Returns the parsed command. This removes the kept result, so that the entry holds only its
     /// bytes afterwards.
     pub fn read(&self) -> Result<(Attributed, Timestamp), ParseError> {
-        if let Some(parsed) = self.0.parsed.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(parsed) = self
+            .0
+            .parsed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
+        {
             return Ok(*parsed);
         }
         let (head, text) = postcard::take_from_bytes::<Head>(&self.0.bytes)?;
-        let Head { principal, proposer, at } = head;
-        Ok((Attributed { principal, request: serde_json::from_slice(text)?, proposer }, at))
+        let Head {
+            principal,
+            proposer,
+            at,
+        } = head;
+        Ok((
+            Attributed {
+                principal,
+                request: serde_json::from_slice(text)?,
+                proposer,
+            },
+            at,
+        ))
     }
 }
 
@@ -152,23 +194,53 @@ mod tests {
 
     #[test]
     fn a_replica_reads_what_the_proposer_applies() {
-        let command = Command::AcquireLease { scopes: vec![Scope::External("a".into(), "b".into())], ttl_ms: 1_000 };
-        let encoded = EncodedRequest::new(&Request { request_id: "r".into(), command }).unwrap();
-        let proposer = Proposer { node: 3, term: 70_000 };
-        let proposed = LogCommand::new(Principal::Human("kim".into()), encoded, Some(proposer), Timestamp(-5)).unwrap();
+        let command = Command::AcquireLease {
+            scopes: vec![Scope::External("a".into(), "b".into())],
+            ttl_ms: 1_000,
+        };
+        let encoded = EncodedRequest::new(&Request {
+            request_id: "r".into(),
+            command,
+        })
+        .unwrap();
+        let proposer = Proposer {
+            node: 3,
+            term: 70_000,
+        };
+        let proposed = LogCommand::new(
+            Principal::Human("kim".into()),
+            encoded,
+            Some(proposer),
+            Timestamp(-5),
+        )
+        .unwrap();
         let replica = LogCommand::from_bytes(proposed.bytes().clone());
         let applied = proposed.read().unwrap();
         assert_eq!(applied, replica.read().unwrap());
-        assert_eq!(applied, proposed.read().unwrap(), "also when it is read again");
+        assert_eq!(
+            applied,
+            proposed.read().unwrap(),
+            "also when it is read again"
+        );
         assert_eq!(applied.0.proposer, Some(proposer));
     }
 
     #[test]
     fn rejects_invalid_command() {
-        assert!(matches!(LogCommand::from_bytes(Bytes::new()).read(), Err(ParseError::Head(_))));
-        let encoded = EncodedRequest::new(&Request { request_id: "r".into(), command: Command::Tick }).unwrap();
+        assert!(matches!(
+            LogCommand::from_bytes(Bytes::new()).read(),
+            Err(ParseError::Head(_))
+        ));
+        let encoded = EncodedRequest::new(&Request {
+            request_id: "r".into(),
+            command: Command::Tick,
+        })
+        .unwrap();
         let proposed = LogCommand::new(Principal::Node(1), encoded, None, Timestamp(1)).unwrap();
         let cut = proposed.bytes().slice(..proposed.bytes().len() - 1);
-        assert!(matches!(LogCommand::from_bytes(cut).read(), Err(ParseError::Request(_))));
+        assert!(matches!(
+            LogCommand::from_bytes(cut).read(),
+            Err(ParseError::Request(_))
+        ));
     }
 }

@@ -1,7 +1,10 @@
 //! The state machine for openraft: the state in memory, the snapshots on disk.
 
 use super::snapshot_file::SnapshotFile;
-use super::{Effect, Entry, Host, LogId, Membership, ParseError, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use super::{
+    Effect, Entry, Host, LogId, Membership, ParseError, Snapshot, SnapshotMeta, StoredMembership,
+    TypeConfig,
+};
 use crate::disk::{Disk, Files};
 use crate::log::{LogError, durable};
 use crate::planted::{Fault, is_planted, local_number};
@@ -42,13 +45,17 @@ impl AppliedState {
             EntryPayload::Normal(proposed) => {
                 self.bytes += proposed.bytes().len() as u64;
                 let unreadable = |e: ParseError| {
-                    io::Error::new(io::ErrorKind::InvalidData, format!("entry {} is not a valid command: {e}", entry.log_id))
+                    io::Error::new(
+                        io::ErrorKind::InvalidData,
+                        format!("entry {} is not a valid command: {e}", entry.log_id),
+                    )
                 };
                 let (attributed, at) = proposed.read().map_err(unreadable)?;
                 if let Command::RaiseRules { level } = attributed.request.command {
                     RuleLevel(level).known().map_err(io::Error::other)?;
                 }
-                let mut reply = picket_state_machine::apply(&mut self.state, &attributed, at).answer;
+                let mut reply =
+                    picket_state_machine::apply(&mut self.state, &attributed, at).answer;
                 if is_planted(Fault::TokenFromLocalCounter) {
                     corrupt_tokens(&mut reply);
                 }
@@ -73,9 +80,17 @@ pub struct Machine<C: Host = TypeConfig> {
 /// Returns the settings that are stored with the group's data, and stores `settings` if there are
 /// none. They are kept as text, so that every start parses the same. Replaying an old log with
 /// other settings would produce a state that differs from the other nodes.
-pub(super) async fn load_or_store_settings(disk: &impl Disk, dir: &Path, settings: &Settings) -> Result<String, LogError> {
+pub(super) async fn load_or_store_settings(
+    disk: &impl Disk,
+    dir: &Path,
+    settings: &Settings,
+) -> Result<String, LogError> {
     let path = dir.join("settings");
-    let damaged = |why: String| LogError::Damaged { path: path.clone(), offset: 0, why };
+    let damaged = |why: String| LogError::Damaged {
+        path: path.clone(),
+        offset: 0,
+        why,
+    };
     let wanted = serde_json::to_string(settings).map_err(|e| damaged(e.to_string()))?;
     let Some(stored) = durable::read(disk, &path)? else {
         durable::replace(disk, &path, &[wanted.as_bytes()]).await?;
@@ -103,17 +118,32 @@ impl<C: Host> Machine<C> {
     pub async fn open_on(disk: C::Disk, dir: &Path, settings: Settings) -> Result<Self, LogError> {
         let file = SnapshotFile::in_dir(disk.clone(), dir);
         let settings_json = load_or_store_settings(&disk, dir, &settings).await?;
-        let settings =
-            serde_json::from_str(&settings_json).map_err(|e| file.damaged(0, &format!("the stored settings cannot be parsed: {e}")))?;
+        let settings = serde_json::from_str(&settings_json)
+            .map_err(|e| file.damaged(0, &format!("the stored settings cannot be parsed: {e}")))?;
         let applied = match file.read().await? {
-            None => AppliedState { last: None, membership: StoredMembership::default(), state: State::new(settings), bytes: 0 },
+            None => AppliedState {
+                last: None,
+                membership: StoredMembership::default(),
+                state: State::new(settings),
+                bytes: 0,
+            },
             Some((meta, json)) => {
                 let state = snapshot::read(&json).map_err(|e| file.damaged(0, &e.to_string()))?;
-                AppliedState { last: meta.last_log_id, membership: meta.last_membership, state, bytes: 0 }
+                AppliedState {
+                    last: meta.last_log_id,
+                    membership: meta.last_membership,
+                    state,
+                    bytes: 0,
+                }
             }
         };
         let revision = watch::Sender::new(applied.state.revision());
-        Ok(Self { applied: Arc::new(RwLock::new(applied)), revision, file, settings_json: settings_json.into() })
+        Ok(Self {
+            applied: Arc::new(RwLock::new(applied)),
+            revision,
+            file,
+            settings_json: settings_json.into(),
+        })
     }
 
     /// Returns the digest of the settings in force. It is equal on all nodes of a group.
@@ -136,7 +166,10 @@ impl<C: Host> Machine<C> {
     /// Returns the bytes of commands applied since the last snapshot was started. A restart would
     /// apply them again.
     pub fn bytes_since_snapshot(&self) -> u64 {
-        self.applied.read().unwrap_or_else(PoisonError::into_inner).bytes
+        self.applied
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .bytes
     }
 
     /// Returns a receiver that is notified when the ledger's revision changes.
@@ -146,7 +179,8 @@ impl<C: Host> Machine<C> {
     }
 
     fn publish_revision(&self, revision: u64) {
-        self.revision.send_if_modified(|now| std::mem::replace(now, revision) != revision);
+        self.revision
+            .send_if_modified(|now| std::mem::replace(now, revision) != revision);
     }
 
     async fn write_file(&self, meta: SnapshotMeta, json: Vec<u8>) -> io::Result<Vec<u8>> {
@@ -192,13 +226,21 @@ impl<C: Host> RaftStateMachine<C> for Machine<C> {
         self.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, text: Vec<u8>) -> Result<(), io::Error> {
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        text: Vec<u8>,
+    ) -> Result<(), io::Error> {
         let state = snapshot::read(&text).map_err(io::Error::other)?;
         // Write the snapshot first: the log must never be purged beyond the snapshot on disk.
         self.write_file(meta.clone(), text).await?;
         let revision = state.revision();
-        *self.applied.write().unwrap_or_else(PoisonError::into_inner) =
-            AppliedState { last: meta.last_log_id, membership: meta.last_membership.clone(), state, bytes: 0 };
+        *self.applied.write().unwrap_or_else(PoisonError::into_inner) = AppliedState {
+            last: meta.last_log_id,
+            membership: meta.last_membership.clone(),
+            state,
+            bytes: 0,
+        };
         self.publish_revision(revision);
         Ok(())
     }
@@ -217,12 +259,19 @@ impl<C: Host> RaftSnapshotBuilder<C> for Machine<C> {
         let (meta, level, frozen) = {
             let mut applied = self.applied.write().unwrap_or_else(PoisonError::into_inner);
             applied.bytes = 0;
-            let meta = SnapshotMeta { last_log_id: applied.last, last_membership: applied.membership.clone() };
+            let meta = SnapshotMeta {
+                last_log_id: applied.last,
+                last_membership: applied.membership.clone(),
+            };
             (meta, applied.state.rule_level(), applied.state.frozen())
         };
         // The state is a frozen copy, so commands are applied while it is written.
         let json = C::Disk::run_blocking(async move { snapshot::write(&frozen, level) }).await??;
-        let json = if is_planted(Fault::SnapshotWithoutAnswers) { without_answers(&json)? } else { json };
+        let json = if is_planted(Fault::SnapshotWithoutAnswers) {
+            without_answers(&json)?
+        } else {
+            json
+        };
         let snapshot = self.write_file(meta.clone(), json).await?;
         Ok(Snapshot { meta, snapshot })
     }
@@ -230,13 +279,19 @@ impl<C: Host> RaftSnapshotBuilder<C> for Machine<C> {
 
 /// Returns the members' addresses in the form that the state stores.
 pub fn addresses_of(membership: &Membership) -> BTreeMap<u64, String> {
-    membership.nodes().map(|(id, node)| (*id, node.addr.clone())).collect()
+    membership
+        .nodes()
+        .map(|(id, node)| (*id, node.addr.clone()))
+        .collect()
 }
 
 /// Implements `Fault::SnapshotWithoutAnswers`.
 fn without_answers(json: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
     // Skip the header line that snapshots of later rule levels begin with.
-    let at = json.iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+    let at = json
+        .iter()
+        .position(|byte| *byte == b'\n')
+        .map_or(0, |end| end + 1);
     let mut state: serde_json::Value = serde_json::from_slice(&json[at..])?;
     if let Some(answers) = state.pointer_mut("/dedupe/by_principal") {
         *answers = serde_json::json!({});
@@ -249,6 +304,8 @@ fn without_answers(json: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
 /// Implements `Fault::TokenFromLocalCounter`.
 fn corrupt_tokens(reply: &mut Reply) {
     if let Reply::Leased { tokens, .. } = reply {
-        tokens.values_mut().for_each(|token| *token = FencingToken(local_number()));
+        tokens
+            .values_mut()
+            .for_each(|token| *token = FencingToken(local_number()));
     }
 }

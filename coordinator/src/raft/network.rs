@@ -11,8 +11,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, OptionalSend};
 use picket_coordinator_transport::connection::{CallFailure, Connection, PendingCall};
@@ -64,15 +64,33 @@ impl Peers {
     ///
     /// # Errors
     /// Returns an error if the certificates cannot be used.
-    pub fn new(me: u64, identity: &Identity, addresses: AddressBook, settings_digest: &str) -> Result<Self, TlsError> {
+    pub fn new(
+        me: u64,
+        identity: &Identity,
+        addresses: AddressBook,
+        settings_digest: &str,
+    ) -> Result<Self, TlsError> {
         let settings = settings_digest.to_owned();
         let greeting = move |to| {
-            let body = postcard::to_stdvec(&Greeting { from: me, to, settings: settings.clone() });
+            let body = postcard::to_stdvec(&Greeting {
+                from: me,
+                to,
+                settings: settings.clone(),
+            });
             // Serialising this struct cannot fail. The other node would refuse an empty greeting.
             (call_kind::GREET, body.unwrap_or_default())
         };
-        let dialer = Arc::new(Dialer::new(identity, addresses.clone(), Arc::new(greeting))?);
-        Ok(Self { dialer, links: Arc::default(), addresses, settings_digest: settings_digest.into() })
+        let dialer = Arc::new(Dialer::new(
+            identity,
+            addresses.clone(),
+            Arc::new(greeting),
+        )?);
+        Ok(Self {
+            dialer,
+            links: Arc::default(),
+            addresses,
+            settings_digest: settings_digest.into(),
+        })
     }
 
     /// Returns the settings digest that all nodes of the group must share.
@@ -83,12 +101,17 @@ impl Peers {
 
     fn link(&self, node: u64, lane: Lane) -> Arc<Link> {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
-        links.entry((node, lane)).or_insert_with(|| Arc::new(Link::new(node, self.dialer.clone()))).clone()
+        links
+            .entry((node, lane))
+            .or_insert_with(|| Arc::new(Link::new(node, self.dialer.clone())))
+            .clone()
     }
 
     fn peer(&self, node: u64, lane: Lane, address: &str) -> Peer {
         self.addresses.learn_one(node, address);
-        Peer { link: self.link(node, lane) }
+        Peer {
+            link: self.link(node, lane),
+        }
     }
 
     #[must_use]
@@ -98,7 +121,10 @@ impl Peers {
 
     /// Closes all connections. A later call reconnects.
     pub fn close(&self) {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.links
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clear();
     }
 
     /// Calls a node. Forwarded commands use the entries' connection, all other calls the control
@@ -106,18 +132,35 @@ impl Peers {
     ///
     /// # Errors
     /// Returns an error if there is no answer in time.
-    pub async fn call(&self, node: u64, kind: u8, body: &[u8], timeout: Duration) -> Result<Answer, CallError> {
-        let lane = if kind == call_kind::FORWARD { Lane::Entries } else { Lane::Control };
+    pub async fn call(
+        &self,
+        node: u64,
+        kind: u8,
+        body: &[u8],
+        timeout: Duration,
+    ) -> Result<Answer, CallError> {
+        let lane = if kind == call_kind::FORWARD {
+            Lane::Entries
+        } else {
+            Lane::Control
+        };
         let write = |out: &mut Vec<u8>| -> Result<(), String> {
             out.extend_from_slice(body);
             Ok(())
         };
-        self.link(node, lane).call(kind, write, timeout).await.map(read_answer)
+        self.link(node, lane)
+            .call(kind, write, timeout)
+            .await
+            .map(read_answer)
     }
 }
 
 fn read_answer(frame: Frame) -> Answer {
-    if frame.kind == super::wire::answer::DONE { Answer::Done(frame) } else { Answer::Problem(Problem::from_bytes(&frame.body)) }
+    if frame.kind == super::wire::answer::DONE {
+        Answer::Done(frame)
+    } else {
+        Answer::Problem(Problem::from_bytes(&frame.body))
+    }
 }
 
 fn failed(node: u64, why: impl ToString) -> CallError {
@@ -126,8 +169,12 @@ fn failed(node: u64, why: impl ToString) -> CallError {
 
 fn decode_answer<T: DeserializeOwned>(node: u64, frame: Frame) -> Result<T, CallError> {
     match read_answer(frame) {
-        Answer::Done(frame) => codec::decode_exact(&frame.body).map_err(|e| failed(node, format!("its answer does not parse: {e}"))),
-        Answer::Problem(problem) => Err(failed(node, format!("it answered {}: {}", problem.status, problem.why))),
+        Answer::Done(frame) => codec::decode_exact(&frame.body)
+            .map_err(|e| failed(node, format!("its answer does not parse: {e}"))),
+        Answer::Problem(problem) => Err(failed(
+            node,
+            format!("it answered {}: {}", problem.status, problem.why),
+        )),
     }
 }
 
@@ -161,9 +208,19 @@ pub struct Peer {
 }
 
 impl Peer {
-    async fn rpc<Q: Serialize, A: DeserializeOwned>(&self, kind: u8, body: &Q, timeout: Duration) -> Result<A, RPCError<TypeConfig>> {
-        let answer = self.link.call(kind, |out| codec::put(out, body), timeout).await;
-        answer.and_then(|frame| decode_answer(self.link.node(), frame)).map_err(|e| rpc_error(&e))
+    async fn rpc<Q: Serialize, A: DeserializeOwned>(
+        &self,
+        kind: u8,
+        body: &Q,
+        timeout: Duration,
+    ) -> Result<A, RPCError<TypeConfig>> {
+        let answer = self
+            .link
+            .call(kind, |out| codec::put(out, body), timeout)
+            .await;
+        answer
+            .and_then(|frame| decode_answer(self.link.node(), frame))
+            .map_err(|e| rpc_error(&e))
     }
 
     /// Sends a chunk of a snapshot, then waits until fewer than `CHUNKS_IN_FLIGHT` are unanswered.
@@ -185,36 +242,63 @@ impl Peer {
     }
 
     async fn await_oldest(&self, in_flight: &mut VecDeque<PendingCall>) -> Result<(), CallFailure> {
-        let Some(sent) = in_flight.pop_front() else { return Ok(()) };
+        let Some(sent) = in_flight.pop_front() else {
+            return Ok(());
+        };
         match read_answer(sent.answer(APPEND_TIMEOUT).await?) {
             Answer::Done(_) => Ok(()),
             Answer::Problem(problem) => Err(CallFailure::NotSent(problem.why)),
         }
     }
 
-    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot, timeout: Duration) -> Result<SnapshotResponse<TypeConfig>, CallError> {
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        snapshot: Snapshot,
+        timeout: Duration,
+    ) -> Result<SnapshotResponse<TypeConfig>, CallError> {
         let node = self.link.node();
         let connection = self.link.connection().await?;
         let lost = |e: CallFailure| self.link.failed(&e);
-        let head = SnapshotHeader { vote, meta: snapshot.meta, len_bytes: snapshot.snapshot.len() as u64 };
-        let begun = connection.send(call_kind::SNAPSHOT_BEGIN, |out| serde_json::to_writer(out, &head)).map_err(lost)?;
+        let head = SnapshotHeader {
+            vote,
+            meta: snapshot.meta,
+            len_bytes: snapshot.snapshot.len() as u64,
+        };
+        let begun = connection
+            .send(call_kind::SNAPSHOT_BEGIN, |out| {
+                serde_json::to_writer(out, &head)
+            })
+            .map_err(lost)?;
         let mut in_flight = VecDeque::from([begun]);
         for bytes in snapshot.snapshot.chunks(CHUNK_BYTES) {
-            self.send_chunk(&connection, &mut in_flight, bytes).await.map_err(lost)?;
+            self.send_chunk(&connection, &mut in_flight, bytes)
+                .await
+                .map_err(lost)?;
         }
         while !in_flight.is_empty() {
             self.await_oldest(&mut in_flight).await.map_err(lost)?;
         }
-        let ended = connection.send(call_kind::SNAPSHOT_END, |_| Ok::<_, String>(())).map_err(lost)?;
+        let ended = connection
+            .send(call_kind::SNAPSHOT_END, |_| Ok::<_, String>(()))
+            .map_err(lost)?;
         decode_answer(node, ended.answer(timeout).await.map_err(lost)?)
     }
 }
 
 /// Converts a follower's response into openraft's type for streams.
-fn append_result(node: u64, frame: Frame, message: &LogRange) -> Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>> {
-    let answer: AppendEntriesResponse<TypeConfig> = decode_answer(node, frame).map_err(|e| rpc_error(&e))?;
+fn append_result(
+    node: u64,
+    frame: Frame,
+    message: &LogRange,
+) -> Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>> {
+    let answer: AppendEntriesResponse<TypeConfig> =
+        decode_answer(node, frame).map_err(|e| rpc_error(&e))?;
     if answer.is_conflict() && message.prev.is_none() {
-        return Err(rpc_error(&failed(node, "it reported a conflict before the first log entry")));
+        return Err(rpc_error(&failed(
+            node,
+            "it reported a conflict before the first log entry",
+        )));
     }
     Ok(answer.into_stream_result(message.prev, message.last))
 }
@@ -233,8 +317,17 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let answer = self.link.call(call_kind::APPEND, |out| codec::put_append(out, &rpc), option.hard_ttl()).await;
-        answer.and_then(|frame| decode_answer(self.link.node(), frame)).map_err(|e| rpc_error(&e))
+        let answer = self
+            .link
+            .call(
+                call_kind::APPEND,
+                |out| codec::put_append(out, &rpc),
+                option.hard_ttl(),
+            )
+            .await;
+        answer
+            .and_then(|frame| decode_answer(self.link.node(), frame))
+            .map_err(|e| rpc_error(&e))
     }
 
     /// Pipelines append requests. They share one connection, and the follower processes them in
@@ -243,31 +336,52 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &'s mut self,
         input: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>>
+    ) -> BoxFuture<
+        's,
+        Result<
+            BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>,
+            RPCError<TypeConfig>,
+        >,
+    >
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
             // openraft's own back-off is part of `input`, which is read only once there is a
             // connection. Without waiting here, openraft would retry in a tight loop.
-            let connection = self.link.connection_after_backoff().await.map_err(|e| rpc_error(&e))?;
+            let connection = self
+                .link
+                .connection_after_backoff()
+                .await
+                .map_err(|e| rpc_error(&e))?;
             let link = &self.link;
             let answers = input.map(move |rpc| {
-                let range = LogRange { prev: rpc.prev_log_id, last: rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id) };
+                let range = LogRange {
+                    prev: rpc.prev_log_id,
+                    last: rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id),
+                };
                 let sent = connection.send(call_kind::APPEND, |out| codec::put_append(out, &rpc));
                 async move {
                     let frame = match sent {
                         Ok(sent) => sent.answer(APPEND_TIMEOUT).await,
                         Err(lost) => Err(lost),
                     };
-                    append_result(link.node(), frame.map_err(|e| rpc_error(&link.failed(&e)))?, &range)
+                    append_result(
+                        link.node(),
+                        frame.map_err(|e| rpc_error(&link.failed(&e)))?,
+                        &range,
+                    )
                 }
             });
             Ok(Box::pin(answers.buffered(APPENDS_IN_FLIGHT)) as BoxStream<'s, _>)
         })
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.rpc(call_kind::VOTE, &rpc, option.hard_ttl()).await
     }
 
@@ -284,7 +398,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.rpc(call_kind::TRANSFER_LEADER, &rpc, option.hard_ttl()).await
+        self.rpc(call_kind::TRANSFER_LEADER, &rpc, option.hard_ttl())
+            .await
     }
 
     async fn full_snapshot(
@@ -294,12 +409,24 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let sending = tokio::time::timeout(option.hard_ttl(), self.send_snapshot(vote, snapshot, option.hard_ttl()));
+        let sending = tokio::time::timeout(
+            option.hard_ttl(),
+            self.send_snapshot(vote, snapshot, option.hard_ttl()),
+        );
         let sent = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
             sent = sending => sent,
         };
-        let late = || failed(self.link.node(), format!("the snapshot was not installed within {:?}", option.hard_ttl()));
-        sent.unwrap_or_else(|_| Err(late())).map_err(|e| StreamingError::from(rpc_error(&e)))
+        let late = || {
+            failed(
+                self.link.node(),
+                format!(
+                    "the snapshot was not installed within {:?}",
+                    option.hard_ttl()
+                ),
+            )
+        };
+        sent.unwrap_or_else(|_| Err(late()))
+            .map_err(|e| StreamingError::from(rpc_error(&e)))
     }
 }

@@ -19,15 +19,25 @@ pub(super) struct SnapshotFile<D: Disk> {
 
 impl<D: Disk> SnapshotFile<D> {
     pub(super) fn in_dir(disk: D, dir: &Path) -> Self {
-        Self { disk, path: dir.join("snapshot"), newest: Arc::default() }
+        Self {
+            disk,
+            path: dir.join("snapshot"),
+            newest: Arc::default(),
+        }
     }
 
     /// Reads the snapshot's metadata and its state as JSON.
     pub(super) async fn read(&self) -> Result<Option<(SnapshotMeta, Vec<u8>)>, LogError> {
-        let Some(mut bytes) = durable::read(&self.disk, &self.path)? else { return Ok(None) };
-        let end = bytes.iter().position(|b| *b == b'\n').ok_or_else(|| self.damaged(0, "its first line is missing"))?;
+        let Some(mut bytes) = durable::read(&self.disk, &self.path)? else {
+            return Ok(None);
+        };
+        let end = bytes
+            .iter()
+            .position(|b| *b == b'\n')
+            .ok_or_else(|| self.damaged(0, "its first line is missing"))?;
         let state = bytes.split_off(end + 1);
-        let meta: SnapshotMeta = serde_json::from_slice(&bytes[..end]).map_err(|e| self.damaged(0, &e.to_string()))?;
+        let meta: SnapshotMeta =
+            serde_json::from_slice(&bytes[..end]).map_err(|e| self.damaged(0, &e.to_string()))?;
         let mut newest = self.newest.lock().await;
         *newest = newest.max(meta.last_log_id);
         Ok(Some((meta, state)))
@@ -52,6 +62,10 @@ impl<D: Disk> SnapshotFile<D> {
     }
 
     pub(super) fn damaged(&self, offset: u64, why: &str) -> LogError {
-        LogError::Damaged { path: self.path.clone(), offset, why: why.to_owned() }
+        LogError::Damaged {
+            path: self.path.clone(),
+            offset,
+            why: why.to_owned(),
+        }
     }
 }

@@ -18,23 +18,40 @@ const INDEX_MAX: u64 = 1 << 48;
 fn check_vote(caller: u64, input: &Vote) -> Result<(), String> {
     let leader = input.leader_id();
     if leader.voted_for != caller {
-        return Err(format!("node {caller} sent the vote of node {}", leader.voted_for));
+        return Err(format!(
+            "node {caller} sent the vote of node {}",
+            leader.voted_for
+        ));
     }
-    if leader.term > TERM_MAX { Err(format!("term {} is implausibly high", leader.term)) } else { Ok(()) }
+    if leader.term > TERM_MAX {
+        Err(format!("term {} is implausibly high", leader.term))
+    } else {
+        Ok(())
+    }
 }
 
 fn check_log_id(input: Option<&LogId>, of: &Vote) -> Result<(), String> {
     let Some(id) = input else { return Ok(()) };
     let (term, newest) = (id.committed_leader_id().term, of.leader_id().term);
-    if id.index > INDEX_MAX || term > newest { Err(format!("entry {id} cannot exist in term {newest}")) } else { Ok(()) }
+    if id.index > INDEX_MAX || term > newest {
+        Err(format!("entry {id} cannot exist in term {newest}"))
+    } else {
+        Ok(())
+    }
 }
 
 fn membership(input: &Membership<u64, openraft::BasicNode>) -> Result<(), String> {
-    let no_voters = input.get_joint_config().iter().any(std::collections::BTreeSet::is_empty) || input.voter_ids().next().is_none();
+    let no_voters = input
+        .get_joint_config()
+        .iter()
+        .any(std::collections::BTreeSet::is_empty)
+        || input.voter_ids().next().is_none();
     let unknown = input.voter_ids().find(|id| input.get_node(id).is_none());
     match (no_voters, unknown) {
         (true, _) => Err("the membership has no voters".to_owned()),
-        (_, Some(id)) => Err(format!("voter {id} is not among the nodes of the membership")),
+        (_, Some(id)) => Err(format!(
+            "voter {id} is not among the nodes of the membership"
+        )),
         _ => Ok(()),
     }
 }
@@ -42,7 +59,9 @@ fn membership(input: &Membership<u64, openraft::BasicNode>) -> Result<(), String
 fn check_entry(input: &Entry) -> Result<(), String> {
     match &input.payload {
         EntryPayload::Blank => Ok(()),
-        EntryPayload::Normal(command) => command.check().map_err(|e| format!("entry {} is not a valid command: {e}", input.log_id)),
+        EntryPayload::Normal(command) => command
+            .check()
+            .map_err(|e| format!("entry {} is not a valid command: {e}", input.log_id)),
         EntryPayload::Membership(members) => membership(members),
     }
 }
@@ -99,7 +118,9 @@ pub fn snapshot(caller: u64, head: &SnapshotHeader, state: &[u8]) -> Result<(), 
     check_vote(caller, &head.vote)?;
     check_log_id(head.meta.last_log_id.as_ref(), &head.vote)?;
     membership(head.meta.last_membership.membership())?;
-    picket_state_machine::snapshot::read(state).map(drop).map_err(|e| e.to_string())
+    picket_state_machine::snapshot::read(state)
+        .map(drop)
+        .map_err(|e| e.to_string())
 }
 
 #[cfg(test)]
@@ -116,7 +137,12 @@ mod tests {
     }
 
     fn message(entries: Vec<Entry>) -> AppendEntriesRequest<TypeConfig> {
-        AppendEntriesRequest { vote: Vote::new_committed(7, 2), prev_log_id: Some(id(6, 9)), leader_commit: Some(id(6, 9)), entries }
+        AppendEntriesRequest {
+            vote: Vote::new_committed(7, 2),
+            prev_log_id: Some(id(6, 9)),
+            leader_commit: Some(id(6, 9)),
+            entries,
+        }
     }
 
     fn blank(term: u64, index: u64) -> Entry {
@@ -127,19 +153,58 @@ mod tests {
     fn accepts_only_valid_append_requests() {
         append(2, &message(vec![])).unwrap();
         append(2, &message(vec![blank(6, 10), blank(7, 11)])).unwrap();
-        let no_command = Entry { log_id: id(7, 10), payload: EntryPayload::Normal(LogCommand::from_bytes(Bytes::from_static(b"[1]"))) };
+        let no_command = Entry {
+            log_id: id(7, 10),
+            payload: EntryPayload::Normal(LogCommand::from_bytes(Bytes::from_static(b"[1]"))),
+        };
         let no_voters = Membership::new_with_defaults(vec![BTreeSet::new()], []);
         for (why, input) in [
             ("a gap", message(vec![blank(7, 11)])),
-            ("a duplicate index", message(vec![blank(7, 10), blank(7, 10)])),
-            ("a decreasing term", message(vec![blank(7, 10), blank(6, 11)])),
+            (
+                "a duplicate index",
+                message(vec![blank(7, 10), blank(7, 10)]),
+            ),
+            (
+                "a decreasing term",
+                message(vec![blank(7, 10), blank(6, 11)]),
+            ),
             ("a term that has not begun", message(vec![blank(8, 10)])),
             ("no command", message(vec![no_command])),
-            ("a group without voters", message(vec![Entry { log_id: id(7, 10), payload: EntryPayload::Membership(no_voters) }])),
-            ("a candidate", AppendEntriesRequest { vote: Vote::new(7, 2), ..message(vec![]) }),
-            ("another node", AppendEntriesRequest { vote: Vote::new_committed(7, 3), ..message(vec![]) }),
-            ("the maximum term", AppendEntriesRequest { vote: Vote::new_committed(u64::MAX, 2), ..message(vec![]) }),
-            ("an index at the end of its range", AppendEntriesRequest { prev_log_id: Some(id(6, u64::MAX)), ..message(vec![blank(7, 0)]) }),
+            (
+                "a group without voters",
+                message(vec![Entry {
+                    log_id: id(7, 10),
+                    payload: EntryPayload::Membership(no_voters),
+                }]),
+            ),
+            (
+                "a candidate",
+                AppendEntriesRequest {
+                    vote: Vote::new(7, 2),
+                    ..message(vec![])
+                },
+            ),
+            (
+                "another node",
+                AppendEntriesRequest {
+                    vote: Vote::new_committed(7, 3),
+                    ..message(vec![])
+                },
+            ),
+            (
+                "the maximum term",
+                AppendEntriesRequest {
+                    vote: Vote::new_committed(u64::MAX, 2),
+                    ..message(vec![])
+                },
+            ),
+            (
+                "an index at the end of its range",
+                AppendEntriesRequest {
+                    prev_log_id: Some(id(6, u64::MAX)),
+                    ..message(vec![blank(7, 0)])
+                },
+            ),
         ] {
             assert!(append(2, &input).is_err(), "accepted: {why}");
         }
@@ -161,13 +226,29 @@ mod tests {
     fn accepts_only_valid_snapshots() {
         let nodes = BTreeMap::from([(1, openraft::BasicNode::new("a:1"))]);
         let members = Membership::new(vec![BTreeSet::from([1])], nodes).unwrap();
-        let meta =
-            SnapshotMeta { last_log_id: Some(id(6, 9)), last_membership: super::super::StoredMembership::new(Some(id(1, 0)), members) };
+        let meta = SnapshotMeta {
+            last_log_id: Some(id(6, 9)),
+            last_membership: super::super::StoredMembership::new(Some(id(1, 0)), members),
+        };
         let state = serde_json::to_vec(&State::new(Settings::default())).unwrap();
-        let head = SnapshotHeader { vote: Vote::new_committed(7, 2), meta, len_bytes: state.len() as u64 };
+        let head = SnapshotHeader {
+            vote: Vote::new_committed(7, 2),
+            meta,
+            len_bytes: state.len() as u64,
+        };
         snapshot(2, &head, &state).unwrap();
         assert!(snapshot(2, &head, &state[..state.len() - 1]).is_err());
         assert!(snapshot(3, &head, &state).is_err());
-        assert!(snapshot(2, &SnapshotHeader { meta: SnapshotMeta::default(), ..head }, &state).is_err());
+        assert!(
+            snapshot(
+                2,
+                &SnapshotHeader {
+                    meta: SnapshotMeta::default(),
+                    ..head
+                },
+                &state
+            )
+            .is_err()
+        );
     }
 }

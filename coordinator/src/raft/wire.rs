@@ -23,7 +23,8 @@ pub mod call_kind {
     pub const TRANSFER_LEADER: u8 = 4;
     /// Asks the leader for the log index that a linearizable read must wait for.
     pub const READ_INDEX: u8 = 5;
-    /// A client's command forwarded by a follower: [`super::ForwardHeader`], then the request's JSON.
+    /// A client's command forwarded by a follower: [`super::ForwardHeader`], then the request's
+    /// JSON.
     pub const FORWARD: u8 = 6;
     /// Starts a snapshot: [`super::SnapshotHeader`] as JSON.
     pub const SNAPSHOT_BEGIN: u8 = 7;
@@ -84,7 +85,10 @@ impl ForwardedCommand {
     /// Decodes [`ForwardHeader`] and the request's JSON.
     pub fn read(body: &Bytes) -> Result<Self, ParseError> {
         let (ForwardHeader { principal }, text) = postcard::take_from_bytes(body)?;
-        Ok(Self { principal, encoded: EncodedRequest::read(body.slice_ref(text))? })
+        Ok(Self {
+            principal,
+            encoded: EncodedRequest::read(body.slice_ref(text))?,
+        })
     }
 }
 

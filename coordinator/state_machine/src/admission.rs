@@ -8,14 +8,19 @@ use crate::state::State;
 use crate::{bounds, budget, cooldown, guard, history_limits, phase, restore_gate};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{
-    LimitRule, RolloutCost, Violation, check_age, check_budget, check_confidence, check_cooldown, check_target, cost_pods,
+    LimitRule, RolloutCost, Violation, check_age, check_budget, check_confidence, check_cooldown,
+    check_target, cost_pods,
 };
 use picket_core::phase::Phase;
 use picket_core::severity::{Severity, severity};
 
 /// Returns how the cost of a rollout is counted at the rule level in force.
 fn rollout_cost(state: &State) -> RolloutCost {
-    if state.rule_level() < RuleLevel::THIRD { RolloutCost::Quarter } else { RolloutCost::Strategy }
+    if state.rule_level() < RuleLevel::THIRD {
+        RolloutCost::Quarter
+    } else {
+        RolloutCost::Strategy
+    }
 }
 
 /// Returns the number of pods that the action would make unavailable, based on the newest facts. An
@@ -25,7 +30,11 @@ pub(crate) fn cost_now(state: &State, entry: &Entry) -> u32 {
         return entry.view.cost_pods;
     }
     let action = entry.view.work.action();
-    let known = state.clusters.get(entry.cluster()).and_then(|b| b.facts.as_ref()).and_then(|f| f.services.get(&action.service));
+    let known = state
+        .clusters
+        .get(entry.cluster())
+        .and_then(|b| b.facts.as_ref())
+        .and_then(|f| f.services.get(&action.service));
     known.map_or(0, |facts| cost_pods(rollout_cost(state), action, facts))
 }
 
@@ -33,10 +42,24 @@ pub(crate) fn cost_now(state: &State, entry: &Entry) -> u32 {
 /// facts, and that of other open entries of the incident [M6].
 pub(crate) fn severity_now(state: &State, entry: &Entry) -> Severity {
     let proposal = &entry.view.proposal;
-    let facts = state.clusters.get(entry.cluster()).and_then(|b| b.facts.as_ref()).and_then(|f| f.services.get(&proposal.action.service));
-    let own = severity(&proposal.symptoms, proposal.services_degraded as usize, facts);
-    let before = state.open.iter().filter_map(|id| state.entries.get(id)).filter(|e| e.view.proposal.incident == proposal.incident);
-    before.map(|e| e.view.severity).fold(entry.view.severity.more_severe(own), Severity::more_severe)
+    let facts = state
+        .clusters
+        .get(entry.cluster())
+        .and_then(|b| b.facts.as_ref())
+        .and_then(|f| f.services.get(&proposal.action.service));
+    let own = severity(
+        &proposal.symptoms,
+        proposal.services_degraded as usize,
+        facts,
+    );
+    let before = state
+        .open
+        .iter()
+        .filter_map(|id| state.entries.get(id))
+        .filter(|e| e.view.proposal.incident == proposal.incident);
+    before
+        .map(|e| e.view.severity)
+        .fold(entry.view.severity.more_severe(own), Severity::more_severe)
 }
 
 /// Returns true if a person must approve the action. The reason can be the agent's phase, the
@@ -50,7 +73,15 @@ pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
 
 /// Returns how many different people must approve at the current severity.
 pub(crate) fn approvers_needed(state: &State, entry: &Entry) -> usize {
-    if state.settings.two_person_severities.contains(&entry.view.severity.number()) { 2 } else { 1 }
+    if state
+        .settings
+        .two_person_severities
+        .contains(&entry.view.severity.number())
+    {
+        2
+    } else {
+        1
+    }
 }
 
 /// Returns true if a needed approval is missing. A rising severity can make one approval
@@ -72,7 +103,10 @@ pub(crate) fn broken_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     if state.rule_level() < RuleLevel::THIRD {
         return broken;
     }
-    broken.into_iter().map(Violation::with_setting_name).collect()
+    broken
+        .into_iter()
+        .map(Violation::with_setting_name)
+        .collect()
 }
 
 fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
@@ -80,17 +114,35 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     let rules = &state.settings.limits;
     let mut broken = Vec::new();
     broken.extend(restore_gate::blocking_violation(state));
-    if state.stop.set && !(entry.is_undo() && state.stop.keep_undos) && !is_planted(Fault::ClaimWithoutStopEpoch) {
-        broken.push(Violation::new(LimitRule::Stopped, Some(Invariant::I9), format!("STOP was pressed by {}", state.stop.by)));
+    if state.stop.set
+        && !(entry.is_undo() && state.stop.keep_undos)
+        && !is_planted(Fault::ClaimWithoutStopEpoch)
+    {
+        broken.push(Violation::new(
+            LimitRule::Stopped,
+            Some(Invariant::I9),
+            format!("STOP was pressed by {}", state.stop.by),
+        ));
     }
     if entry.is_undo() {
         return broken;
     }
-    let (proposal, action, cluster) = (&entry.view.proposal, entry.view.work.action(), entry.cluster());
+    let (proposal, action, cluster) = (
+        &entry.view.proposal,
+        entry.view.work.action(),
+        entry.cluster(),
+    );
     let kind = action.kind();
     if !proposal.cause.remedies().contains(&kind) || proposal.cause.agent() != proposal.agent {
-        let why = format!("{kind} for {} is not in the catalogue of {}", proposal.cause, proposal.agent);
-        broken.push(Violation::new(LimitRule::NotAllowed, Some(Invariant::I12), why));
+        let why = format!(
+            "{kind} for {} is not in the catalogue of {}",
+            proposal.cause, proposal.agent
+        );
+        broken.push(Violation::new(
+            LimitRule::NotAllowed,
+            Some(Invariant::I12),
+            why,
+        ));
     }
     broken.extend(check_confidence(rules, kind, proposal.confidence));
     broken.extend(history_limits::violations(state, entry));
@@ -99,10 +151,17 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     let (cooling, max) = (state.cooldowns.len(), state.settings.cooldowns_max);
     if cooling >= max && !state.cooldowns.contains_key(&action.service) {
         let full = bounds::full("cooldowns_max", cooling, max, "services are in a cooldown");
-        broken.push(Violation { invariant: Some(Invariant::I5), ..full });
+        broken.push(Violation {
+            invariant: Some(Invariant::I5),
+            ..full
+        });
     }
     let Some(facts) = state.clusters.get(cluster).and_then(|b| b.facts.as_ref()) else {
-        broken.push(Violation::new(LimitRule::StaleFacts, Some(Invariant::I11), format!("no observer has said anything of {cluster} yet")));
+        broken.push(Violation::new(
+            LimitRule::StaleFacts,
+            Some(Invariant::I11),
+            format!("no observer has said anything of {cluster} yet"),
+        ));
         return broken;
     };
     broken.extend(check_age(rules, entry.evidence_echo, facts.echo, now));
@@ -113,10 +172,23 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     } else {
         budget::reserved(state, cluster, Some(entry.id()))
     };
-    broken.extend(check_budget(rules, facts, action, entry.view.cost_pods, &reserved));
+    broken.extend(check_budget(
+        rules,
+        facts,
+        action,
+        entry.view.cost_pods,
+        &reserved,
+    ));
     if reserved.open_actions >= rules.max_open_actions {
-        let why = format!("{} acts are open in {cluster}, {} may be", reserved.open_actions, rules.max_open_actions);
-        broken.push(Violation::new(LimitRule::OpenActions, Some(Invariant::I4), why));
+        let why = format!(
+            "{} acts are open in {cluster}, {} may be",
+            reserved.open_actions, rules.max_open_actions
+        );
+        broken.push(Violation::new(
+            LimitRule::OpenActions,
+            Some(Invariant::I4),
+            why,
+        ));
     }
     broken
 }

@@ -6,8 +6,9 @@ use crate::reply::{Reply, Response};
 use crate::state::{State, fault_hooks};
 use crate::token::COUNTER_MAX;
 use crate::{
-    approval, authority, automation, bounds, claim, epochs, expiry, facts, foreign, grade, history_limits, members, phase, policy, propose,
-    queue, report, restore, stop, undo, validation, withdraw,
+    approval, authority, automation, bounds, claim, epochs, expiry, facts, foreign, grade,
+    history_limits, members, phase, policy, propose, queue, report, restore, stop, undo,
+    validation, withdraw,
 };
 use picket_core::coordination::{Attributed, Command};
 use picket_core::limits::LimitRule;
@@ -20,14 +21,31 @@ use picket_core::time::Timestamp;
 /// same request again to the new leader.
 #[must_use]
 pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Response {
-    let (principal, request, command) = (&attributed.principal, &attributed.request.request_id, &attributed.request.command);
-    let nothing = |answer| Response { answer, changed: Vec::new() };
+    let (principal, request, command) = (
+        &attributed.principal,
+        &attributed.request.request_id,
+        &attributed.request.command,
+    );
+    let nothing = |answer| Response {
+        answer,
+        changed: Vec::new(),
+    };
     fault_hooks::remember_for_stale_reads(state);
-    if state.clock.is_deposed(attributed.proposer) && !(is_planted(Fault::ExpiryByDeposed) && matches!(command, Command::Tick)) {
-        return nothing(Reply::refused(LimitRule::Deposed, "another node has led since this was put into the log: send it again"));
+    if state.clock.is_deposed(attributed.proposer)
+        && !(is_planted(Fault::ExpiryByDeposed) && matches!(command, Command::Tick))
+    {
+        return nothing(Reply::refused(
+            LimitRule::Deposed,
+            "another node has led since this was put into the log: send it again",
+        ));
     }
     let at = fault_hooks::clock_of_this_node(state, at);
-    let extension_ms = state.clock.advance(attributed.proposer, command, at, state.settings.clock_jump_ms);
+    let extension_ms = state.clock.advance(
+        attributed.proposer,
+        command,
+        at,
+        state.settings.clock_jump_ms,
+    );
     if extension_ms > 0 {
         state.leases.postpone(extension_ms);
         state.waiting.postpone(extension_ms);
@@ -42,18 +60,30 @@ pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Respo
     // These commands can be repeated without harm. Storing their answers would only displace
     // others.
     let idempotent = matches!(command, Command::Tick | Command::ForgetAnswers { .. });
-    if !idempotent && let Err(full) = state.dedupe.ensure_capacity(principal, now, &state.settings) {
-        return nothing(Reply::Refused { violations: vec![full] });
+    if !idempotent
+        && let Err(full) = state
+            .dedupe
+            .ensure_capacity(principal, now, &state.settings)
+    {
+        return nothing(Reply::Refused {
+            violations: vec![full],
+        });
     }
     let before = state.own_violations();
     // Deadlines that have passed take effect before the command.
     expiry::expire(state);
-    let checked = authority::authorize(state, principal, command).and_then(|()| validation::check_command(command));
+    let checked = authority::authorize(state, principal, command)
+        .and_then(|()| validation::check_command(command));
     let answer = match checked {
-        Err(violation) => Reply::Refused { violations: vec![violation] },
-        Ok(()) if state.tokens.is_exhausted() && needs_token(command) => {
-            bounds::refuse("tokens", COUNTER_MAX as usize, COUNTER_MAX as usize, "tokens of this restore epoch are spent: restore a backup")
-        }
+        Err(violation) => Reply::Refused {
+            violations: vec![violation],
+        },
+        Ok(()) if state.tokens.is_exhausted() && needs_token(command) => bounds::refuse(
+            "tokens",
+            COUNTER_MAX as usize,
+            COUNTER_MAX as usize,
+            "tokens of this restore epoch are spent: restore a backup",
+        ),
         Ok(()) => dispatch(state, attributed),
     };
     queue::grant_free_scopes(state);
@@ -62,7 +92,10 @@ pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Respo
     if !idempotent && !matches!(answer, Reply::Waiting { .. }) {
         state.dedupe.insert(principal, request, &answer, now);
     }
-    Response { answer, changed: state.end_command() }
+    Response {
+        answer,
+        changed: state.end_command(),
+    }
 }
 
 const fn needs_token(command: &Command) -> bool {
@@ -81,30 +114,83 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
     match &attributed.request.command {
         Command::Propose { proposal } => propose::propose(state, proposal, None),
         Command::ProposeRuled { proposal, ruled } => propose::propose(state, proposal, Some(ruled)),
-        Command::Refresh { entry, digest, evidence_echo } => approval::refresh(state, entry, digest, *evidence_echo),
-        Command::Approve { entry, digest, stop_epoch } => approval::approve(state, who, entry, digest, *stop_epoch),
+        Command::Refresh {
+            entry,
+            digest,
+            evidence_echo,
+        } => approval::refresh(state, entry, digest, *evidence_echo),
+        Command::Approve {
+            entry,
+            digest,
+            stop_epoch,
+        } => approval::approve(state, who, entry, digest, *stop_epoch),
         Command::Deny { entry, why } => approval::deny(state, who, entry, why),
-        Command::Withdraw { entry, actuator_epoch, why } => withdraw::withdraw(state, who, entry, *actuator_epoch, why),
+        Command::Withdraw {
+            entry,
+            actuator_epoch,
+            why,
+        } => withdraw::withdraw(state, who, entry, *actuator_epoch, why),
         Command::Register => epochs::register(state, who),
         Command::PostFacts { facts } => facts::post(state, facts),
-        Command::PostChanges { facts, since, gone } => facts::post_changes(state, facts, *since, gone),
+        Command::PostChanges { facts, since, gone } => {
+            facts::post_changes(state, facts, *since, gone)
+        }
         Command::Claim { claim } => claim::claim(state, claim),
-        Command::Report { entry, actuator_epoch, report } => report::report(state, entry, *actuator_epoch, report),
-        Command::FenceRaised { actuator_epoch, stop_epoch } => epochs::fence_raised(state, who, *actuator_epoch, *stop_epoch),
-        Command::ForeignEvidence { entry, observer_epoch, evidence } => foreign::record_evidence(state, entry, *observer_epoch, evidence),
-        Command::Grade { entry, observer_epoch, outcome } => grade::grade(state, entry, *observer_epoch, outcome),
+        Command::Report {
+            entry,
+            actuator_epoch,
+            report,
+        } => report::report(state, entry, *actuator_epoch, report),
+        Command::FenceRaised {
+            actuator_epoch,
+            stop_epoch,
+        } => epochs::fence_raised(state, who, *actuator_epoch, *stop_epoch),
+        Command::ForeignEvidence {
+            entry,
+            observer_epoch,
+            evidence,
+        } => foreign::record_evidence(state, entry, *observer_epoch, evidence),
+        Command::Grade {
+            entry,
+            observer_epoch,
+            outcome,
+        } => grade::grade(state, entry, *observer_epoch, outcome),
         Command::Undo { entry, stop_epoch } => undo::by_human(state, entry, *stop_epoch),
         Command::Resolve { entry, resolution } => undo::resolve(state, entry, *resolution),
         Command::Stop { keep_undos } => stop::stop(state, who, *keep_undos),
         Command::Resume { stop_epoch } => stop::resume(state, who, *stop_epoch),
-        Command::SetPhase { agent, phase, stop_epoch, why } => phase::set(state, who, *agent, *phase, *stop_epoch, why),
+        Command::SetPhase {
+            agent,
+            phase,
+            stop_epoch,
+            why,
+        } => phase::set(state, who, *agent, *phase, *stop_epoch, why),
         Command::Adjudicate { adjudication } => phase::adjudicate(state, adjudication),
-        Command::ReportViolation { invariant, agent, detail } => phase::violation_reported(state, who, *invariant, *agent, detail),
-        Command::AcquireLease { scopes, ttl_ms } => automation::acquire(state, who, scopes, *ttl_ms),
-        Command::QueueLease { scopes, ttl_ms, priority } => {
-            automation::acquire_or_queue(state, who, &attributed.request.request_id, scopes, *ttl_ms, *priority)
+        Command::ReportViolation {
+            invariant,
+            agent,
+            detail,
+        } => phase::violation_reported(state, who, *invariant, *agent, detail),
+        Command::AcquireLease { scopes, ttl_ms } => {
+            automation::acquire(state, who, scopes, *ttl_ms)
         }
-        Command::RenewLease { scope, token, ttl_ms } => automation::renew(state, who, scope, *token, *ttl_ms),
+        Command::QueueLease {
+            scopes,
+            ttl_ms,
+            priority,
+        } => automation::acquire_or_queue(
+            state,
+            who,
+            &attributed.request.request_id,
+            scopes,
+            *ttl_ms,
+            *priority,
+        ),
+        Command::RenewLease {
+            scope,
+            token,
+            ttl_ms,
+        } => automation::renew(state, who, scope, *token, *ttl_ms),
         Command::ReleaseLease { scope, token } => automation::release(state, who, scope, *token),
         Command::ForgetAnswers { requests } => {
             state.dedupe.remove_acknowledged(who, requests);
@@ -112,7 +198,11 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
         }
         Command::SetPolicy { policy } => policy::set(state, policy),
         Command::RestartEvidence { agent, why } => phase::restart_evidence(state, who, *agent, why),
-        Command::UploadJournal { actuator_epoch, acts, last } => restore::upload(state, who, *actuator_epoch, acts, *last),
+        Command::UploadJournal {
+            actuator_epoch,
+            acts,
+            last,
+        } => restore::upload(state, who, *actuator_epoch, acts, *last),
         Command::BackupTaken { revision } => restore::backup_taken(state, *revision),
         Command::WaiveJournal { cluster, .. } => restore::waive(state, cluster),
         Command::RetireCluster { cluster, .. } => restore::retire(state, cluster),

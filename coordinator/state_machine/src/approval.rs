@@ -15,37 +15,71 @@ use picket_core::time::Timestamp;
 
 fn require_state(state: &State, id: &EntryId, wanted: EntryState) -> Result<(), Reply> {
     match state.entries.get(id) {
-        None => Err(Reply::Refused { violations: vec![authority::unknown_entry(id)] }),
+        None => Err(Reply::Refused {
+            violations: vec![authority::unknown_entry(id)],
+        }),
         Some(e) if e.view.state == wanted => Ok(()),
-        Some(e) => Err(Reply::refused(LimitRule::NotAllowed, format!("{id} is {:?}, not {wanted:?}", e.view.state))),
+        Some(e) => Err(Reply::refused(
+            LimitRule::NotAllowed,
+            format!("{id} is {:?}, not {wanted:?}", e.view.state),
+        )),
     }
 }
 
 /// Approves an entry. The approval counts only for the digest and the stop epoch that the person
 /// was shown [M7, M8].
-pub(crate) fn approve(state: &mut State, who: &Principal, id: &EntryId, digest: &Digest, stop_epoch: u64) -> Reply {
+pub(crate) fn approve(
+    state: &mut State,
+    who: &Principal,
+    id: &EntryId,
+    digest: &Digest,
+    stop_epoch: u64,
+) -> Reply {
     if let Err(refused) = require_state(state, id, EntryState::AwaitingApproval) {
         return refused;
     }
     if let Err(violation) = authority::check_consent(state, stop_epoch) {
-        return Reply::Refused { violations: vec![violation] };
+        return Reply::Refused {
+            violations: vec![violation],
+        };
     }
     if state.stop.set {
-        return Reply::refused(LimitRule::Stopped, format!("STOP is set by {}: release it first", state.stop.by));
+        return Reply::refused(
+            LimitRule::Stopped,
+            format!("STOP is set by {}: release it first", state.stop.by),
+        );
     }
     let digest = match state.entries.get(id) {
-        Some(e) if e.view.digest == *digest || is_planted(Fault::ApprovalOfAnotherDigest) => e.view.digest.clone(),
-        _ => return Reply::refused(LimitRule::NotAllowed, format!("{id} is another act than the one that was shown")),
+        Some(e) if e.view.digest == *digest || is_planted(Fault::ApprovalOfAnotherDigest) => {
+            e.view.digest.clone()
+        }
+        _ => {
+            return Reply::refused(
+                LimitRule::NotAllowed,
+                format!("{id} is another act than the one that was shown"),
+            );
+        }
     };
     let by = who.to_string();
     // If the severity has risen since a single approval, that approval counts as the first of two.
-    let first = state.entries.get(id).and_then(|e| e.view.first_approved_by.clone().or_else(|| e.view.approved_by.clone()));
-    let needed = state.entries.get(id).map_or(1, |e| admission::approvers_needed(state, e));
+    let first = state.entries.get(id).and_then(|e| {
+        e.view
+            .first_approved_by
+            .clone()
+            .or_else(|| e.view.approved_by.clone())
+    });
+    let needed = state
+        .entries
+        .get(id)
+        .map_or(1, |e| admission::approvers_needed(state, e));
     if needed > 1 {
         match &first {
             None => return record_first_approval(state, id, by),
             Some(first) if *first == by => {
-                return Reply::refused(LimitRule::NotAllowed, format!("{by} has said yes to {id} already: a second person must"));
+                return Reply::refused(
+                    LimitRule::NotAllowed,
+                    format!("{by} has said yes to {id} already: a second person must"),
+                );
             }
             Some(_) => {}
         }
@@ -56,7 +90,10 @@ pub(crate) fn approve(state: &mut State, who: &Principal, id: &EntryId, digest: 
         e.view.first_approved_by = first.filter(|first| *first != by);
         e.view.approved_by = Some(by);
     });
-    done.map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| Reply::Done)
+    done.map_or_else(
+        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
+        |_| Reply::Done,
+    )
 }
 
 /// Records the first of two approvals. The entry keeps its deadline.
@@ -73,11 +110,22 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
     let known = state.entries.get(id).map(|e| e.view.state);
     match known {
         Some(EntryState::AwaitingApproval | EntryState::Approved | EntryState::Queued) => {}
-        Some(other) => return Reply::refused(LimitRule::NotAllowed, format!("{id} is {other:?}: nothing to deny")),
-        None => return Reply::Refused { violations: vec![authority::unknown_entry(id)] },
+        Some(other) => {
+            return Reply::refused(
+                LimitRule::NotAllowed,
+                format!("{id} is {other:?}: nothing to deny"),
+            );
+        }
+        None => {
+            return Reply::Refused {
+                violations: vec![authority::unknown_entry(id)],
+            };
+        }
     }
     let reason = Violation::new(LimitRule::DeniedByHuman, None, format!("{who}: {why}"));
-    if let Err(why) = ledger::step_with(state, id, LedgerEvent::Deny, |e| e.view.violations = vec![reason]) {
+    if let Err(why) = ledger::step_with(state, id, LedgerEvent::Deny, |e| {
+        e.view.violations = vec![reason]
+    }) {
         return Reply::refused(LimitRule::NotAllowed, why.to_string());
     }
     denials::record(state, id, who);
@@ -86,26 +134,44 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
 
 /// Decides on an approved entry after the agent has read its evidence again. All limits are checked
 /// once more.
-pub(crate) fn refresh(state: &mut State, id: &EntryId, digest: &Digest, evidence_echo: Timestamp) -> Reply {
+pub(crate) fn refresh(
+    state: &mut State,
+    id: &EntryId,
+    digest: &Digest,
+    evidence_echo: Timestamp,
+) -> Reply {
     if let Err(refused) = require_state(state, id, EntryState::Approved) {
         return refused;
     }
     let Some(mut entry) = state.entries.get(id).cloned() else {
-        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
+        return Reply::Refused {
+            violations: vec![authority::unknown_entry(id)],
+        };
     };
     if entry.view.digest != *digest {
-        return Reply::refused(LimitRule::NotAllowed, format!("{id} is another act: propose that one anew"));
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            format!("{id} is another act: propose that one anew"),
+        );
     }
     if evidence_echo < entry.evidence_echo {
-        let why = format!("evidence of {evidence_echo} is older than what was proposed on ({}): read it again", entry.evidence_echo);
+        let why = format!(
+            "evidence of {evidence_echo} is older than what was proposed on ({}): read it again",
+            entry.evidence_echo
+        );
         return Reply::refused(LimitRule::StaleEvidence, why);
     }
     entry.evidence_echo = evidence_echo;
     entry.view.severity = admission::severity_now(state, &entry);
     entry.view.cost_pods = admission::cost_now(state, &entry);
     let mut broken = admission::broken_limits(state, &entry);
-    if !admission::has_approval(state, &entry) || phase::effective(state, &entry) == Phase::Observe {
-        broken.push(Violation::new(LimitRule::NotAllowed, None, "the approval is void"));
+    if !admission::has_approval(state, &entry) || phase::effective(state, &entry) == Phase::Observe
+    {
+        broken.push(Violation::new(
+            LimitRule::NotAllowed,
+            None,
+            "the approval is void",
+        ));
     }
     let done = if !broken.is_empty() {
         ledger::step_with(state, id, LedgerEvent::Deny, |e| e.view.violations = broken)
@@ -117,5 +183,8 @@ pub(crate) fn refresh(state: &mut State, id: &EntryId, digest: &Digest, evidence
         queue::enqueue(state, id);
         queued
     };
-    done.map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| decision_reply(state, id))
+    done.map_or_else(
+        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
+        |_| decision_reply(state, id),
+    )
 }

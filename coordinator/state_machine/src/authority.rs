@@ -12,8 +12,16 @@ fn not_allowed(why: String) -> Violation {
 }
 
 /// Checks that the sender may send the command.
-pub(crate) fn authorize(state: &State, who: &Principal, command: &Command) -> Result<(), Violation> {
-    let refuse = |needed: &str| Err(not_allowed(format!("{who} may not say this: it takes {needed}")));
+pub(crate) fn authorize(
+    state: &State,
+    who: &Principal,
+    command: &Command,
+) -> Result<(), Violation> {
+    let refuse = |needed: &str| {
+        Err(not_allowed(format!(
+            "{who} may not say this: it takes {needed}"
+        )))
+    };
     match command {
         Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => match who {
             Principal::Agent(kind) if *kind == proposal.agent => Ok(()),
@@ -29,7 +37,9 @@ pub(crate) fn authorize(state: &State, who: &Principal, command: &Command) -> Re
         },
         Command::Withdraw { entry, .. } => match (who, state.entries.get(entry)) {
             (_, None) => Err(unknown_entry(entry)),
-            (Principal::Agent(kind), Some(known)) if known.agent() == *kind && !known.is_undo() => Ok(()),
+            (Principal::Agent(kind), Some(known)) if known.agent() == *kind && !known.is_undo() => {
+                Ok(())
+            }
             (Principal::Actuator(cluster), Some(_)) => require_cluster(state, entry, cluster),
             _ => refuse("the agent that proposed it, or the actuator of its cluster"),
         },
@@ -76,7 +86,9 @@ pub(crate) fn authorize(state: &State, who: &Principal, command: &Command) -> Re
         },
         // An agent may report its own violation, but it cannot have another agent demoted.
         Command::ReportViolation { agent, .. } => match who {
-            Principal::Agent(kind) if *agent != Some(*kind) => refuse("somebody who is not an agent, or the agent itself"),
+            Principal::Agent(kind) if *agent != Some(*kind) => {
+                refuse("somebody who is not an agent, or the agent itself")
+            }
             _ => Ok(()),
         },
         Command::RestartEvidence { agent, .. } => match who {
@@ -84,12 +96,15 @@ pub(crate) fn authorize(state: &State, who: &Principal, command: &Command) -> Re
             Principal::Agent(kind) if kind == agent => Ok(()),
             _ => refuse(&format!("a person or agent:{agent}")),
         },
-        Command::AcquireLease { .. } | Command::QueueLease { .. } | Command::RenewLease { .. } | Command::ReleaseLease { .. } => {
-            match who {
-                Principal::Agent(_) => refuse("somebody who is not an agent: the ledger takes its leases by itself"),
-                _ => Ok(()),
+        Command::AcquireLease { .. }
+        | Command::QueueLease { .. }
+        | Command::RenewLease { .. }
+        | Command::ReleaseLease { .. } => match who {
+            Principal::Agent(_) => {
+                refuse("somebody who is not an agent: the ledger takes its leases by itself")
             }
-        }
+            _ => Ok(()),
+        },
         Command::ForgetAnswers { .. } => Ok(()),
         Command::Tick | Command::RaiseRules { .. } => match who {
             Principal::Node(_) => Ok(()),
@@ -99,13 +114,26 @@ pub(crate) fn authorize(state: &State, who: &Principal, command: &Command) -> Re
 }
 
 fn require_cluster(state: &State, entry: &EntryId, cluster: &ClusterName) -> Result<(), Violation> {
-    let known = state.entries.get(entry).ok_or_else(|| unknown_entry(entry))?;
-    if known.cluster() == cluster { Ok(()) } else { Err(not_allowed(format!("{entry} is of cluster {}, not {cluster}", known.cluster()))) }
+    let known = state
+        .entries
+        .get(entry)
+        .ok_or_else(|| unknown_entry(entry))?;
+    if known.cluster() == cluster {
+        Ok(())
+    } else {
+        Err(not_allowed(format!(
+            "{entry} is of cluster {}, not {cluster}",
+            known.cluster()
+        )))
+    }
 }
 
 /// The violation for an entry that does not exist or was removed.
 pub(crate) fn unknown_entry(entry: &EntryId) -> Violation {
-    not_allowed(format!("{entry} is not in the ledger: ended entries are kept for a while only, the audit log has them all"))
+    not_allowed(format!(
+        "{entry} is not in the ledger: ended entries are kept for a while only, the audit log has \
+         them all"
+    ))
 }
 
 /// Checks that the sender of a consent was shown the current stop epoch [M7]. Otherwise a delayed
@@ -114,6 +142,9 @@ pub(crate) fn check_consent(state: &State, shown: u64) -> Result<(), Violation> 
     if shown == state.stop.epoch || is_planted(Fault::ConsentWithoutStopEpoch) {
         return Ok(());
     }
-    let why = format!("it was shown under stop epoch {shown}, now it is {}: look again", state.stop.epoch);
+    let why = format!(
+        "it was shown under stop epoch {shown}, now it is {}: look again",
+        state.stop.epoch
+    );
     Err(Violation::new(LimitRule::Stopped, None, why))
 }

@@ -18,7 +18,14 @@ fn ttl_in_range(ttl_ms: i64) -> Result<(), Reply> {
     if TTL_MS.contains(&ttl_ms) {
         return Ok(());
     }
-    Err(Reply::refused(LimitRule::Malformed, format!("a lease of {ttl_ms} ms: {} to {} are allowed", TTL_MS.start(), TTL_MS.end())))
+    Err(Reply::refused(
+        LimitRule::Malformed,
+        format!(
+            "a lease of {ttl_ms} ms: {} to {} are allowed",
+            TTL_MS.start(),
+            TTL_MS.end()
+        ),
+    ))
 }
 
 /// Checks a request for a lease, independently of who holds the scopes.
@@ -26,25 +33,55 @@ fn check_lease_request(state: &State, scopes: &[Scope], ttl_ms: i64) -> Result<(
     ttl_in_range(ttl_ms)?;
     // All requests name their scopes in the same order, so two requests for the same scopes cannot
     // each get a part of them.
-    if scopes.is_empty() || scopes.len() > SCOPES_PER_COMMAND_MAX || !scopes.is_sorted_by(|a, b| a < b) {
-        return Err(Reply::refused(LimitRule::Malformed, format!("1 to {SCOPES_PER_COMMAND_MAX} scopes, sorted, each once")));
+    if scopes.is_empty()
+        || scopes.len() > SCOPES_PER_COMMAND_MAX
+        || !scopes.is_sorted_by(|a, b| a < b)
+    {
+        return Err(Reply::refused(
+            LimitRule::Malformed,
+            format!("1 to {SCOPES_PER_COMMAND_MAX} scopes, sorted, each once"),
+        ));
     }
     if let Some(restore) = &state.restore {
-        let why = format!("restored from a backup by {}: a person must release it first", restore.by);
+        let why = format!(
+            "restored from a backup by {}: a person must release it first",
+            restore.by
+        );
         return Err(Reply::refused(LimitRule::Restoring, why));
     }
     let (foreign, max) = (state.leases.foreign(), state.settings.leases_max);
     if foreign >= max {
-        return Err(bounds::refuse("leases_max", foreign, max, "leases are held by other automation"));
+        return Err(bounds::refuse(
+            "leases_max",
+            foreign,
+            max,
+            "leases are held by other automation",
+        ));
     }
     Ok(())
 }
 
-fn grant_lease(state: &mut State, who: &Principal, scopes: &[Scope], ttl_ms: i64, priority: u8) -> Reply {
+fn grant_lease(
+    state: &mut State,
+    who: &Principal,
+    scopes: &[Scope],
+    ttl_ms: i64,
+    priority: u8,
+) -> Reply {
     let expires_at = state.now().plus_ms(ttl_ms);
-    let terms = LeaseTerms { expires_at, ttl_ms, priority, protected_until: None, offered: None };
+    let terms = LeaseTerms {
+        expires_at,
+        ttl_ms,
+        priority,
+        protected_until: None,
+        offered: None,
+    };
     let tokens = lease::grant(state, Holder::Principal(who.to_string()), scopes, terms);
-    Reply::Leased { tokens, expires_at, preempt_at: None }
+    Reply::Leased {
+        tokens,
+        expires_at,
+        preempt_at: None,
+    }
 }
 
 /// Acquires all scopes now, or none.
@@ -53,11 +90,18 @@ pub(crate) fn acquire(state: &mut State, who: &Principal, scopes: &[Scope], ttl_
         return refused;
     }
     if !state.leases.all_free(scopes) {
-        let held = scopes.iter().find_map(|s| Some((s, state.leases.at(s)?.holder.name())));
-        let why = held.map_or_else(String::new, |(scope, holder)| format!("{scope} is held by {holder}"));
+        let held = scopes
+            .iter()
+            .find_map(|s| Some((s, state.leases.at(s)?.holder.name())));
+        let why = held.map_or_else(String::new, |(scope, holder)| {
+            format!("{scope} is held by {holder}")
+        });
         return Reply::refused(LimitRule::TargetBusy, why);
     }
-    if let Some(scope) = scopes.iter().find(|s| state.waiting.wants_any(std::slice::from_ref(*s))) {
+    if let Some(scope) = scopes
+        .iter()
+        .find(|s| state.waiting.wants_any(std::slice::from_ref(*s)))
+    {
         let first = state.waiting.names(scope, 1).concat();
         return Reply::refused(LimitRule::TargetBusy, format!("{first} waits for {scope}"));
     }
@@ -80,13 +124,22 @@ pub(crate) fn acquire_or_queue(
         return pick_up(state, id, scopes);
     }
     let lapses_at = state.now().plus_ms(state.settings.wait_ttl_ms);
-    let asker = WaiterId::Request { principal: name, request: request.clone() };
+    let asker = WaiterId::Request {
+        principal: name,
+        request: request.clone(),
+    };
     if let Some(waiter) = state.waiting.find(&asker) {
         if waiter.scopes != scopes {
-            return Reply::refused(LimitRule::Malformed, format!("request {request} waits for other scopes: use another id"));
+            return Reply::refused(
+                LimitRule::Malformed,
+                format!("request {request} waits for other scopes: use another id"),
+            );
         }
         state.waiting.renew_place(&asker, lapses_at);
-        return Reply::Waiting { position: state.waiting.position(&asker), lapses_at };
+        return Reply::Waiting {
+            position: state.waiting.position(&asker),
+            lapses_at,
+        };
     }
     if let Err(refused) = check_lease_request(state, scopes, ttl_ms) {
         return refused;
@@ -101,32 +154,73 @@ pub(crate) fn acquire_or_queue(
     }
     let place = Some(QueueSlot { ttl_ms, lapses_at });
     let since = state.now();
-    state.waiting.join(Waiter { asker: asker.clone(), scopes: scopes.to_vec(), priority, since, starved: false, place });
-    Reply::Waiting { position: state.waiting.position(&asker), lapses_at }
+    state.waiting.join(Waiter {
+        asker: asker.clone(),
+        scopes: scopes.to_vec(),
+        priority,
+        since,
+        starved: false,
+        place,
+    });
+    Reply::Waiting {
+        position: state.waiting.position(&asker),
+        lapses_at,
+    }
 }
 
 fn pick_up(state: &mut State, id: LeaseId, scopes: &[Scope]) -> Reply {
     let now = state.now();
-    let same = state.leases.get(id).is_some_and(|l| l.scopes.iter().map(|(s, _)| s).eq(scopes));
-    match if same { state.leases.pick_up(id, now) } else { None } {
-        Some(lease) => Reply::Leased { tokens: lease.tokens(), expires_at: lease.terms.expires_at, preempt_at: lease.preempt_at },
-        None => Reply::refused(LimitRule::Malformed, "this request was granted other scopes: use another id"),
+    let same = state
+        .leases
+        .get(id)
+        .is_some_and(|l| l.scopes.iter().map(|(s, _)| s).eq(scopes));
+    match if same {
+        state.leases.pick_up(id, now)
+    } else {
+        None
+    } {
+        Some(lease) => Reply::Leased {
+            tokens: lease.tokens(),
+            expires_at: lease.terms.expires_at,
+            preempt_at: lease.preempt_at,
+        },
+        None => Reply::refused(
+            LimitRule::Malformed,
+            "this request was granted other scopes: use another id",
+        ),
     }
 }
 
 /// Returns the lease that has this token, if `who` holds it.
-fn find_own_lease(state: &State, who: &Principal, scope: &Scope, token: FencingToken) -> Result<LeaseId, Reply> {
+fn find_own_lease(
+    state: &State,
+    who: &Principal,
+    scope: &Scope,
+    token: FencingToken,
+) -> Result<LeaseId, Reply> {
     let mine = Holder::Principal(who.to_string());
-    let lease = state.leases.at(scope).filter(|l| l.holder == mine && l.token_of(scope) == Some(token));
+    let lease = state
+        .leases
+        .at(scope)
+        .filter(|l| l.holder == mine && l.token_of(scope) == Some(token));
     let id = lease.and_then(|_| state.leases.id_at(scope));
     id.ok_or_else(|| {
-        let why = format!("{who} does not hold {scope} with token {token}: it has ended, was preempted, or is another's");
+        let why = format!(
+            "{who} does not hold {scope} with token {token}: it has ended, was preempted, or is \
+             another's"
+        );
         Reply::refused(LimitRule::NotAllowed, why)
     })
 }
 
 /// Renews a lease with all its scopes, but not beyond the time at which it will be preempted.
-pub(crate) fn renew(state: &mut State, who: &Principal, scope: &Scope, token: FencingToken, ttl_ms: i64) -> Reply {
+pub(crate) fn renew(
+    state: &mut State,
+    who: &Principal,
+    scope: &Scope,
+    token: FencingToken,
+    ttl_ms: i64,
+) -> Reply {
     if let Err(refused) = ttl_in_range(ttl_ms) {
         return refused;
     }
@@ -135,17 +229,28 @@ pub(crate) fn renew(state: &mut State, who: &Principal, scope: &Scope, token: Fe
         Err(refused) => return refused,
     };
     let now = state.now();
-    let Some(lease) = state.leases.get(id) else { return Reply::Done };
+    let Some(lease) = state.leases.get(id) else {
+        return Reply::Done;
+    };
     let (tokens, preempt_at) = (lease.tokens(), lease.preempt_at);
     // A renewal never shortens a lease.
     let wanted = lease.terms.expires_at.max(now.plus_ms(ttl_ms));
     let expires_at = preempt_at.map_or(wanted, |at| wanted.min(at));
     state.leases.set_expiry(id, expires_at);
-    Reply::Leased { tokens, expires_at, preempt_at }
+    Reply::Leased {
+        tokens,
+        expires_at,
+        preempt_at,
+    }
 }
 
 /// Releases a lease with all its scopes.
-pub(crate) fn release(state: &mut State, who: &Principal, scope: &Scope, token: FencingToken) -> Reply {
+pub(crate) fn release(
+    state: &mut State,
+    who: &Principal,
+    scope: &Scope,
+    token: FencingToken,
+) -> Reply {
     match find_own_lease(state, who, scope, token) {
         Ok(id) => {
             state.leases.remove(id);

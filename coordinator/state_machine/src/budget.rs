@@ -18,17 +18,41 @@ const STALE_BUDGET_AGE_MS: i64 = 500;
 
 /// Returns the reservations as they were a moment ago, for
 /// [`crate::planted::Fault::BudgetOutsideCommand`].
-pub(crate) fn reserved_before_now(state: &State, cluster: &ClusterName, except: Option<&EntryId>) -> Reserved {
-    sum(state, cluster, except, |e| e.view.history.last().is_some_and(|(at, _)| state.now().since_ms(*at) > STALE_BUDGET_AGE_MS))
+pub(crate) fn reserved_before_now(
+    state: &State,
+    cluster: &ClusterName,
+    except: Option<&EntryId>,
+) -> Reserved {
+    sum(state, cluster, except, |e| {
+        e.view
+            .history
+            .last()
+            .is_some_and(|(at, _)| state.now().since_ms(*at) > STALE_BUDGET_AGE_MS)
+    })
 }
 
-fn sum(state: &State, cluster: &ClusterName, except: Option<&EntryId>, seen: impl Fn(&Entry) -> bool) -> Reserved {
+fn sum(
+    state: &State,
+    cluster: &ClusterName,
+    except: Option<&EntryId>,
+    seen: impl Fn(&Entry) -> bool,
+) -> Reserved {
     let mut sum = Reserved::default();
-    for entry in state.open.iter().filter_map(|id| state.entries.get(id)).filter(|e| seen(e)) {
+    for entry in state
+        .open
+        .iter()
+        .filter_map(|id| state.entries.get(id))
+        .filter(|e| seen(e))
+    {
         if entry.cluster() != cluster || !entry.reserves() || Some(entry.id()) == except {
             continue;
         }
-        let held_by_parent = entry.view.parent.as_ref().and_then(|p| state.entries.get(p)).is_some_and(Entry::reserves);
+        let held_by_parent = entry
+            .view
+            .parent
+            .as_ref()
+            .and_then(|p| state.entries.get(p))
+            .is_some_and(Entry::reserves);
         if held_by_parent {
             continue;
         }
@@ -60,7 +84,9 @@ pub(crate) fn record_reservation(state: &mut State, cluster: &ClusterName) {
         // Actions without a cost, and undos that inherit a reservation, need no new budget.
         return;
     }
-    book.allowed_pods = book.facts.as_ref().map_or(0, |f| budget_pods(ratio, f.fleet_ready()).saturating_sub(f.disrupted_by_others()));
+    book.allowed_pods = book.facts.as_ref().map_or(0, |f| {
+        budget_pods(ratio, f.fleet_ready()).saturating_sub(f.disrupted_by_others())
+    });
     if pods > book.allowed_pods {
         state.count_violation(Invariant::I4);
     }

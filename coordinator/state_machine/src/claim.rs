@@ -19,14 +19,25 @@ use std::collections::BTreeSet;
 /// a later attempt may succeed.
 pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
     let Some(known) = state.entries.get(&claim.entry) else {
-        return Reply::Refused { violations: vec![authority::unknown_entry(&claim.entry)] };
+        return Reply::Refused {
+            violations: vec![authority::unknown_entry(&claim.entry)],
+        };
     };
     if let Some(claim) = claimed_before(known, claim) {
         return Reply::Claimed { claim };
     }
     if known.view.state != EntryState::Permitted {
-        let why = format!("{} is {:?}: a permit is claimed at most once, and before it expires", claim.entry, known.view.state);
-        return Reply::Refused { violations: vec![Violation::new(LimitRule::NotAllowed, Some(Invariant::I9), why)] };
+        let why = format!(
+            "{} is {:?}: a permit is claimed at most once, and before it expires",
+            claim.entry, known.view.state
+        );
+        return Reply::Refused {
+            violations: vec![Violation::new(
+                LimitRule::NotAllowed,
+                Some(Invariant::I9),
+                why,
+            )],
+        };
     }
     // The checks use the highest severity and the highest cost that are known now.
     let mut entry = known.clone();
@@ -43,14 +54,27 @@ pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
     }
     let now = state.now();
     let act_deadline = now.plus_ms(state.settings.act_deadline_ms);
-    let token = entry.view.tokens.values().max().copied().unwrap_or_default();
+    let token = entry
+        .view
+        .tokens
+        .values()
+        .max()
+        .copied()
+        .unwrap_or_default();
     let cluster = entry.cluster().clone();
     entry.view.claim = Some(claim.clone());
     entry.view.actuator_epoch = Some(claim.actuator_epoch);
     let covered = act_deadline.plus_ms(state.settings.clock_jump_ms);
-    let held: BTreeSet<_> = entry.scopes().iter().filter_map(|scope| state.leases.id_at(scope)).collect();
+    let held: BTreeSet<_> = entry
+        .scopes()
+        .iter()
+        .filter_map(|scope| state.leases.id_at(scope))
+        .collect();
     for id in held {
-        let until = state.leases.get(id).map_or(covered, |lease| lease.terms.expires_at.max(covered));
+        let until = state
+            .leases
+            .get(id)
+            .map_or(covered, |lease| lease.terms.expires_at.max(covered));
         state.leases.set_expiry(id, until);
         state.leases.set_notice(id, None);
     }
@@ -59,8 +83,21 @@ pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
             history_limits::record_claim(state, &claim.entry);
             guard::record_claim(state, &claim.entry);
             budget::record_reservation(state, &cluster);
-            let (entry, digest, actuator_epoch) = (claim.entry.clone(), claim.digest.clone(), claim.actuator_epoch);
-            Reply::Claimed { claim: ClaimBody { entry, digest, actuator_epoch, claimed_at: now, act_deadline, token } }
+            let (entry, digest, actuator_epoch) = (
+                claim.entry.clone(),
+                claim.digest.clone(),
+                claim.actuator_epoch,
+            );
+            Reply::Claimed {
+                claim: ClaimBody {
+                    entry,
+                    digest,
+                    actuator_epoch,
+                    claimed_at: now,
+                    act_deadline,
+                    token,
+                },
+            }
         }
         Err(why) => Reply::refused(LimitRule::NotAllowed, why.to_string()),
     }
@@ -72,37 +109,71 @@ fn is_sha256(digest: &Digest) -> bool {
 
 /// Checks the permit, its lease, the actuator's epoch and the audit record.
 fn check_permit(state: &State, entry: &Entry, claim: &ClaimRequest, broken: &mut Vec<Violation>) {
-    let mut no = |invariant, why: String| broken.push(Violation::new(LimitRule::NotAllowed, Some(invariant), why));
+    let mut no = |invariant, why: String| {
+        broken.push(Violation::new(LimitRule::NotAllowed, Some(invariant), why))
+    };
     let now = state.now();
     match &entry.permit {
         None => no(Invariant::I9, format!("{} has no permit", entry.id())),
         Some(permit) => {
             if permit.expires_at <= now {
-                no(Invariant::I9, format!("the permit expired at {}", permit.expires_at));
+                no(
+                    Invariant::I9,
+                    format!("the permit expired at {}", permit.expires_at),
+                );
             }
             if permit.stop_epoch != state.stop.epoch && !is_planted(Fault::ClaimWithoutStopEpoch) {
-                no(Invariant::I9, format!("STOP was pressed since: permit of stop epoch {}, now {}", permit.stop_epoch, state.stop.epoch));
+                no(
+                    Invariant::I9,
+                    format!(
+                        "STOP was pressed since: permit of stop epoch {}, now {}",
+                        permit.stop_epoch, state.stop.epoch
+                    ),
+                );
             }
-            if permit.restore_epoch != state.tokens.restore_epoch() && !is_planted(Fault::OldPermitAfterRestore) {
-                no(Invariant::I9, "the coordinator was restored from a backup since".to_owned());
+            if permit.restore_epoch != state.tokens.restore_epoch()
+                && !is_planted(Fault::OldPermitAfterRestore)
+            {
+                no(
+                    Invariant::I9,
+                    "the coordinator was restored from a backup since".to_owned(),
+                );
             }
         }
     }
     if claim.digest != entry.view.digest {
-        no(Invariant::I9, format!("the claim is of another act: {}", claim.digest));
+        no(
+            Invariant::I9,
+            format!("the claim is of another act: {}", claim.digest),
+        );
     }
-    let current = state.clusters.get(entry.cluster()).map_or(0, |b| b.actuator_epoch);
+    let current = state
+        .clusters
+        .get(entry.cluster())
+        .map_or(0, |b| b.actuator_epoch);
     if current == 0 || claim.actuator_epoch != current {
-        no(Invariant::I6, format!("actuator epoch {} is not the current one ({current}): register again", claim.actuator_epoch));
+        no(
+            Invariant::I6,
+            format!(
+                "actuator epoch {} is not the current one ({current}): register again",
+                claim.actuator_epoch
+            ),
+        );
     }
     for scope in entry.scopes() {
         let token: FencingToken = entry.view.tokens.get(&scope).copied().unwrap_or_default();
         if !state.leases.holds_with(&scope, entry.id(), token) {
-            no(Invariant::I3, format!("{} does not hold {scope} with token {token}", entry.id()));
+            no(
+                Invariant::I3,
+                format!("{} does not hold {scope} with token {token}", entry.id()),
+            );
         }
     }
     if !is_sha256(&claim.audit_hash) {
-        no(Invariant::I8, "the claim names no audit record: that must be durable before".to_owned());
+        no(
+            Invariant::I8,
+            "the claim names no audit record: that must be durable before".to_owned(),
+        );
     }
 }
 
@@ -115,8 +186,15 @@ fn check_consent(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
     if phase == Phase::Observe {
         broken.push(phase::observe_violation(entry));
     } else if admission::lacks_approval(state, entry) {
-        let why = format!("{} in {phase} needs a person's approval of this digest", entry.view.severity);
-        broken.push(Violation::new(LimitRule::NotAllowed, Some(Invariant::I7), why));
+        let why = format!(
+            "{} in {phase} needs a person's approval of this digest",
+            entry.view.severity
+        );
+        broken.push(Violation::new(
+            LimitRule::NotAllowed,
+            Some(Invariant::I7),
+            why,
+        ));
         broken.extend(guard::reasons(state, entry));
     }
 }
@@ -127,11 +205,21 @@ fn check_facts(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
     let cluster = entry.cluster();
     if entry.is_undo() {
         if !facts::are_fresh(state, cluster) {
-            broken.push(Violation::new(LimitRule::StaleFacts, Some(Invariant::I11), format!("the facts of {cluster} are too old")));
+            broken.push(Violation::new(
+                LimitRule::StaleFacts,
+                Some(Invariant::I11),
+                format!("the facts of {cluster} are too old"),
+            ));
         }
     } else if !facts::read_after_release(state, cluster) {
-        let why = format!("the facts of {cluster} were read before the last act ended: the next reading will do");
-        broken.push(Violation::new(LimitRule::StaleFacts, Some(Invariant::I4), why));
+        let why = format!(
+            "the facts of {cluster} were read before the last act ended: the next reading will do"
+        );
+        broken.push(Violation::new(
+            LimitRule::StaleFacts,
+            Some(Invariant::I4),
+            why,
+        ));
     }
 }
 
@@ -140,13 +228,22 @@ fn claimed_before(known: &Entry, claim: &ClaimRequest) -> Option<ClaimBody> {
     if !is_planted(Fault::PermitReused) {
         return None;
     }
-    let permit = known.permit.as_ref().filter(|_| known.view.claim.is_some())?;
+    let permit = known
+        .permit
+        .as_ref()
+        .filter(|_| known.view.claim.is_some())?;
     Some(ClaimBody {
         entry: claim.entry.clone(),
         digest: claim.digest.clone(),
         actuator_epoch: claim.actuator_epoch,
         claimed_at: permit.issued_at,
         act_deadline: permit.expires_at,
-        token: known.view.tokens.values().max().copied().unwrap_or_default(),
+        token: known
+            .view
+            .tokens
+            .values()
+            .max()
+            .copied()
+            .unwrap_or_default(),
     })
 }

@@ -39,7 +39,13 @@ impl Clock {
 
     /// Advances the clock to a proposed time. Returns by how many milliseconds leases must be
     /// extended, which is above 0 only at a change of leader.
-    pub(crate) fn advance(&mut self, proposer: Option<Proposer>, command: &Command, proposed: Timestamp, jump_ms: i64) -> i64 {
+    pub(crate) fn advance(
+        &mut self,
+        proposer: Option<Proposer>,
+        command: &Command,
+        proposed: Timestamp,
+        jump_ms: i64,
+    ) -> i64 {
         let Some(proposer) = proposer else {
             self.now = self.now.max(proposed);
             return 0;
@@ -50,7 +56,10 @@ impl Clock {
             return extension_ms;
         }
         if matches!(command, Command::Tick) {
-            let back_ms = self.ticked_at.map_or(0, |last| last.since_ms(proposed)).max(0);
+            let back_ms = self
+                .ticked_at
+                .map_or(0, |last| last.since_ms(proposed))
+                .max(0);
             self.offset_ms = self.offset_ms.saturating_add(back_ms);
             self.ticked_at = Some(proposed);
         }
@@ -65,13 +74,20 @@ impl Clock {
         self.offset_ms = ahead_ms.saturating_neg().max(0);
         self.now = self.now.max(proposed);
         // The first leader starts the clock, so no lease has lost time.
-        if first { 0 } else { ahead_ms.saturating_sub(jump_ms).max(0) }
+        if first {
+            0
+        } else {
+            ahead_ms.saturating_sub(jump_ms).max(0)
+        }
     }
 
     /// Returns the clock of a restored group. Its Raft terms start again, and its leaders' clocks
     /// are not compared with those of the lost group.
     pub(crate) fn restored(self, at: Timestamp) -> Self {
-        Self { now: self.now.max(at), ..Self::default() }
+        Self {
+            now: self.now.max(at),
+            ..Self::default()
+        }
     }
 }
 
@@ -82,7 +98,10 @@ mod tests {
     const RESUME: Command = Command::Resume { stop_epoch: 0 };
 
     fn by(term: u64) -> Option<Proposer> {
-        Some(Proposer { node: term % 3 + 1, term })
+        Some(Proposer {
+            node: term % 3 + 1,
+            term,
+        })
     }
 
     #[test]
@@ -92,16 +111,27 @@ mod tests {
         assert_eq!(clock.advance(by(2), &RESUME, Timestamp(40_000), 2_000), 0);
         assert_eq!(clock.now(), Timestamp(100_000));
         clock.advance(by(2), &Command::Tick, Timestamp(41_000), 2_000);
-        assert_eq!(clock.now(), Timestamp(101_000), "the clock advances at the leader's rate");
+        assert_eq!(
+            clock.now(),
+            Timestamp(101_000),
+            "the clock advances at the leader's rate"
+        );
     }
 
     #[test]
     fn clock_jumps_and_extends_leases_when_new_leader_is_ahead() {
         let mut clock = Clock::default();
         clock.advance(by(1), &RESUME, Timestamp(100_000), 2_000);
-        assert_eq!(clock.advance(by(2), &RESUME, Timestamp(160_000), 2_000), 58_000);
+        assert_eq!(
+            clock.advance(by(2), &RESUME, Timestamp(160_000), 2_000),
+            58_000
+        );
         assert_eq!(clock.now(), Timestamp(160_000));
-        assert_eq!(clock.advance(by(2), &RESUME, Timestamp(260_000), 2_000), 0, "within a term a jump is a pause");
+        assert_eq!(
+            clock.advance(by(2), &RESUME, Timestamp(260_000), 2_000),
+            0,
+            "within a term a jump is a pause"
+        );
     }
 
     #[test]
@@ -121,7 +151,12 @@ mod tests {
     fn older_terms_are_deposed() {
         let mut clock = Clock::default();
         clock.advance(by(7), &RESUME, Timestamp(1), 0);
-        assert!(clock.is_deposed(by(6)) && !clock.is_deposed(by(7)) && !clock.is_deposed(by(8)) && !clock.is_deposed(None));
+        assert!(
+            clock.is_deposed(by(6))
+                && !clock.is_deposed(by(7))
+                && !clock.is_deposed(by(8))
+                && !clock.is_deposed(None)
+        );
         assert!(!clock.restored(Timestamp(5)).is_deposed(by(1)));
     }
 }

@@ -29,11 +29,20 @@ pub(crate) fn start(state: &mut State, service: ServiceId, kind: RemediationKind
     }
     // The cooldown of an action in progress is kept even beyond the limit, because I5 matters more
     // than memory. While the limit is reached, no new permits are issued.
-    state.cooldowns.entry(service).or_default().insert(kind, until);
+    state
+        .cooldowns
+        .entry(service)
+        .or_default()
+        .insert(kind, until);
 }
 
 /// Returns when the cooldown ends. While a claim is unresolved, this is the largest timestamp.
-pub(crate) fn until(state: &State, service: &ServiceId, kind: RemediationKind, except: &EntryId) -> Option<Timestamp> {
+pub(crate) fn until(
+    state: &State,
+    service: &ServiceId,
+    kind: RemediationKind,
+    except: &EntryId,
+) -> Option<Timestamp> {
     let is_it = |e: &Entry| {
         e.id() != except
             && !e.is_undo()
@@ -41,7 +50,12 @@ pub(crate) fn until(state: &State, service: &ServiceId, kind: RemediationKind, e
             && e.view.work.action().kind() == kind
             && e.view.work.action().service == *service
     };
-    let unresolved = state.open.iter().filter_map(|id| state.entries.get(id)).any(is_it) && !is_planted(Fault::CooldownFromClaim);
+    let unresolved = state
+        .open
+        .iter()
+        .filter_map(|id| state.entries.get(id))
+        .any(is_it)
+        && !is_planted(Fault::CooldownFromClaim);
     if unresolved {
         return Some(Timestamp(i64::MAX));
     }

@@ -1,4 +1,5 @@
-//! Data structures that [`crate::State`] contains. They do not depend on it, so the modules form no cycle.
+//! Data structures that [`crate::State`] contains. They do not depend on it, so the modules form no
+//! cycle.
 
 pub(crate) mod change_log;
 pub(crate) mod cluster;

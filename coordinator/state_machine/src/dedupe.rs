@@ -37,45 +37,90 @@ pub(crate) struct Dedupe {
 
 impl Dedupe {
     pub(crate) fn find(&self, principal: &Principal, request: &RequestId) -> Option<&Reply> {
-        self.by_principal.get(&principal.to_string())?.by_request.get(request).map(|kept| &*kept.reply)
+        self.by_principal
+            .get(&principal.to_string())?
+            .by_request
+            .get(request)
+            .map(|kept| &*kept.reply)
     }
 
     /// Makes room for one more answer. Without room the command is refused, because a retry of it
     /// could not be recognised.
-    pub(crate) fn ensure_capacity(&mut self, principal: &Principal, now: Timestamp, settings: &Settings) -> Result<(), Violation> {
+    pub(crate) fn ensure_capacity(
+        &mut self,
+        principal: &Principal,
+        now: Timestamp,
+        settings: &Settings,
+    ) -> Result<(), Violation> {
         let (name, retention_ms) = (principal.to_string(), settings.request_retention_ms);
-        let principals_full = |d: &Self| !d.by_principal.contains_key(&name) && d.by_principal.len() >= settings.principals_max;
+        let principals_full = |d: &Self| {
+            !d.by_principal.contains_key(&name) && d.by_principal.len() >= settings.principals_max
+        };
         if principals_full(self) || self.total >= settings.requests_total_max {
             self.prune(now, retention_ms);
         }
         if principals_full(self) {
-            return Err(bounds::full("principals_max", self.by_principal.len(), settings.principals_max, "principals have answers kept"));
+            return Err(bounds::full(
+                "principals_max",
+                self.by_principal.len(),
+                settings.principals_max,
+                "principals have answers kept",
+            ));
         }
         if self.total >= settings.requests_total_max {
-            return Err(bounds::full("requests_total_max", self.total, settings.requests_total_max, "answers are kept: retry in a minute"));
+            return Err(bounds::full(
+                "requests_total_max",
+                self.total,
+                settings.requests_total_max,
+                "answers are kept: retry in a minute",
+            ));
         }
-        let Some(answers) = self.by_principal.get_mut(&name) else { return Ok(()) };
+        let Some(answers) = self.by_principal.get_mut(&name) else {
+            return Ok(());
+        };
         self.total -= answers.prune(now, retention_ms);
         let have = answers.by_request.len();
         if have < settings.requests_max {
             return Ok(());
         }
-        let what = format!("answers to {principal} are kept: forget those that have come, or retry in a minute with the same request id");
-        Err(bounds::full("requests_max", have, settings.requests_max, &what))
+        let what = format!(
+            "answers to {principal} are kept: forget those that have come, or retry in a minute \
+             with the same request id"
+        );
+        Err(bounds::full(
+            "requests_max",
+            have,
+            settings.requests_max,
+            &what,
+        ))
     }
 
-    pub(crate) fn insert(&mut self, principal: &Principal, request: &RequestId, reply: &Reply, now: Timestamp) {
+    pub(crate) fn insert(
+        &mut self,
+        principal: &Principal,
+        request: &RequestId,
+        reply: &Reply,
+        now: Timestamp,
+    ) {
         let answers = self.by_principal.entry(principal.to_string()).or_default();
         let place = answers.places;
         answers.places += 1;
-        answers.by_request.insert(request.clone(), CachedReply { place, reply: Arc::new(reply.clone()) });
+        answers.by_request.insert(
+            request.clone(),
+            CachedReply {
+                place,
+                reply: Arc::new(reply.clone()),
+            },
+        );
         answers.oldest_first.insert(place, (now, request.clone()));
         self.total += 1;
     }
 
     /// Removes answers that the client has received. It will not repeat these requests.
     pub(crate) fn remove_acknowledged(&mut self, principal: &Principal, requests: &[RequestId]) {
-        let Some(answers) = self.by_principal.get_mut(&principal.to_string()) else { return };
+        let Some(answers) = self.by_principal.get_mut(&principal.to_string()) else {
+            return;
+        };
         for request in requests {
             if let Some(kept) = answers.by_request.remove(request) {
                 answers.oldest_first.remove(&kept.place);
@@ -89,7 +134,8 @@ impl Dedupe {
         for answers in self.by_principal.values_mut() {
             self.total -= answers.prune(now, retention_ms);
         }
-        self.by_principal.retain(|_, answers| !answers.by_request.is_empty());
+        self.by_principal
+            .retain(|_, answers| !answers.by_request.is_empty());
     }
 
     pub(crate) const fn len(&self) -> usize {
@@ -100,7 +146,11 @@ impl Dedupe {
 impl Answers {
     fn prune(&mut self, now: Timestamp, retention_ms: i64) -> usize {
         let mut forgotten = 0;
-        while self.oldest_first.first_key_value().is_some_and(|(_, (at, _))| now.since_ms(*at) > retention_ms) {
+        while self
+            .oldest_first
+            .first_key_value()
+            .is_some_and(|(_, (at, _))| now.since_ms(*at) > retention_ms)
+        {
             if let Some((_, (_, request))) = self.oldest_first.pop_first() {
                 self.by_request.remove(&request);
                 forgotten += 1;

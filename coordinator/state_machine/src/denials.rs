@@ -19,30 +19,56 @@ pub(crate) fn record(state: &mut State, id: &EntryId, who: &Principal) {
     if state.rule_level() < RuleLevel::SECOND {
         return;
     }
-    let Some(entry) = state.entries.get(id).filter(|entry| !entry.is_undo()) else { return };
-    let (incident, action) = (entry.view.proposal.incident.clone(), entry.view.work.action().clone());
+    let Some(entry) = state.entries.get(id).filter(|entry| !entry.is_undo()) else {
+        return;
+    };
+    let (incident, action) = (
+        entry.view.proposal.incident.clone(),
+        entry.view.work.action().clone(),
+    );
     state.denials.take(&incident, &action);
     let (kind, by, at) = (action.kind(), who.to_string(), state.now());
-    state.denials.put(Denial { incident, service: action.service, kind, by, at });
+    state.denials.put(Denial {
+        incident,
+        service: action.service,
+        kind,
+        by,
+        at,
+    });
 }
 
 /// Returns the violation if a person has denied this action for the incident. The denial is then
 /// kept for the full time again.
-pub(crate) fn check_and_refresh(state: &mut State, incident: &IncidentId, action: &Action) -> Option<Violation> {
+pub(crate) fn check_and_refresh(
+    state: &mut State,
+    incident: &IncidentId,
+    action: &Action,
+) -> Option<Violation> {
     if state.rule_level() < RuleLevel::SECOND {
         return None;
     }
     prune(state);
     let denial = state.denials.take(incident, action)?;
-    let why = format!("{} denied {} on {} for {incident}", denial.by, denial.kind, denial.service);
-    state.denials.put(Denial { at: state.now(), ..denial });
+    let why = format!(
+        "{} denied {} on {} for {incident}",
+        denial.by, denial.kind, denial.service
+    );
+    state.denials.put(Denial {
+        at: state.now(),
+        ..denial
+    });
     Some(Violation::new(LimitRule::DeniedBefore, None, why))
 }
 
 /// Removes denials that are too old.
 pub(crate) fn prune(state: &mut State) {
     let now = state.now();
-    while state.denials.0.front().is_some_and(|denial| now.since_ms(denial.at) >= RETENTION_MS) {
+    while state
+        .denials
+        .0
+        .front()
+        .is_some_and(|denial| now.since_ms(denial.at) >= RETENTION_MS)
+    {
         state.denials.0.pop_front();
     }
 }

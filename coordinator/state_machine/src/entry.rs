@@ -54,12 +54,15 @@ impl Entry {
     /// Returns true if the approval is for this entry's digest and this stop epoch. An approval
     /// that was given for another digest or stop epoch is void [M7].
     pub(crate) fn approved_under(&self, stop_epoch: u64) -> bool {
-        self.approval.as_ref().is_some_and(|a| a.digest == self.view.digest && a.stop_epoch == stop_epoch)
+        self.approval
+            .as_ref()
+            .is_some_and(|a| a.digest == self.view.digest && a.stop_epoch == stop_epoch)
     }
 
     /// Returns how many different people have approved.
     pub(crate) fn approvers(&self) -> usize {
-        usize::from(self.view.approved_by.is_some()) + usize::from(self.view.first_approved_by.is_some())
+        usize::from(self.view.approved_by.is_some())
+            + usize::from(self.view.first_approved_by.is_some())
     }
 
     /// Returns the receipt that an undo needs. `None` if the action cannot be undone or nothing of
@@ -69,7 +72,13 @@ impl Entry {
             return None;
         }
         match &self.view.report {
-            Some(Report::Applied { receipt } | Report::CannotTell { landed: Some(receipt), .. }) => Some(receipt),
+            Some(
+                Report::Applied { receipt }
+                | Report::CannotTell {
+                    landed: Some(receipt),
+                    ..
+                },
+            ) => Some(receipt),
             _ => None,
         }
     }
@@ -98,7 +107,10 @@ impl Entry {
     /// its agent or an actuator.
     pub(crate) const fn is_before_claim(&self) -> bool {
         use picket_core::ledger::EntryState as S;
-        matches!(self.view.state, S::Queued | S::AwaitingApproval | S::Approved | S::Permitted)
+        matches!(
+            self.view.state,
+            S::Queued | S::AwaitingApproval | S::Approved | S::Permitted
+        )
     }
 }
 
@@ -131,5 +143,10 @@ pub(crate) fn new_entry(id: EntryId, work: Work, proposal: Proposal) -> Entry {
         deadline: None,
     };
     let evidence_echo = view.proposal.evidence_echo;
-    Entry { view, approval: None, permit: None, evidence_echo }
+    Entry {
+        view,
+        approval: None,
+        permit: None,
+        evidence_echo,
+    }
 }

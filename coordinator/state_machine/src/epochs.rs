@@ -14,7 +14,12 @@ pub(crate) fn register(state: &mut State, who: &Principal) -> Reply {
     };
     if facts::get_or_create(state, cluster).is_none() {
         let max = state.settings.clusters_max;
-        return bounds::refuse("clusters_max", state.clusters.len(), max, "clusters are served (a person can retire one)");
+        return bounds::refuse(
+            "clusters_max",
+            state.clusters.len(),
+            max,
+            "clusters are served (a person can retire one)",
+        );
     }
     let epoch = state.next_token().0;
     if let Some(book) = facts::get_or_create(state, cluster) {
@@ -31,19 +36,33 @@ pub(crate) fn register(state: &mut State, who: &Principal) -> Reply {
 
 /// Records that the cluster's targets refuse tokens from before this stop epoch. STOP lists the
 /// clusters where this is missing, and a restore waits for them [M13].
-pub(crate) fn fence_raised(state: &mut State, who: &Principal, actuator_epoch: u64, stop_epoch: u64) -> Reply {
+pub(crate) fn fence_raised(
+    state: &mut State,
+    who: &Principal,
+    actuator_epoch: u64,
+    stop_epoch: u64,
+) -> Reply {
     let Principal::Actuator(cluster) = who else {
         return Reply::refused(LimitRule::NotAllowed, format!("{who} raises no fence"));
     };
     let current_stop = state.stop.epoch;
-    let Some(book) = state.clusters.get_mut(cluster).filter(|b| b.actuator_epoch == actuator_epoch && actuator_epoch != 0) else {
+    let Some(book) = state
+        .clusters
+        .get_mut(cluster)
+        .filter(|b| b.actuator_epoch == actuator_epoch && actuator_epoch != 0)
+    else {
         return Reply::refused(
             LimitRule::NotAllowed,
-            format!("actuator epoch {actuator_epoch} of {cluster} is not the current one: only audited"),
+            format!(
+                "actuator epoch {actuator_epoch} of {cluster} is not the current one: only audited"
+            ),
         );
     };
     if stop_epoch > current_stop {
-        return Reply::refused(LimitRule::Malformed, format!("stop epoch {stop_epoch} has not been: now it is {current_stop}"));
+        return Reply::refused(
+            LimitRule::Malformed,
+            format!("stop epoch {stop_epoch} has not been: now it is {current_stop}"),
+        );
     }
     book.fence_stop_epoch = book.fence_stop_epoch.max(stop_epoch);
     if state.restore.is_some() && stop_epoch == current_stop {

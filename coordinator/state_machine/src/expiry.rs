@@ -12,7 +12,12 @@ pub(crate) fn expire(state: &mut State) {
     phase::expire_unjudged(state);
     let starvation_ms = state.settings.starvation_ms;
     state.waiting.expire(now, starvation_ms);
-    let over: Vec<EntryId> = state.deadlines.iter().take_while(|(at, _)| *at <= now).map(|(_, id)| id.clone()).collect();
+    let over: Vec<EntryId> = state
+        .deadlines
+        .iter()
+        .take_while(|(at, _)| *at <= now)
+        .map(|(_, id)| id.clone())
+        .collect();
     // Expires entries in the order of the ledger, not of their deadlines, so that a millisecond
     // does not decide which of two ends first.
     let over: std::collections::BTreeSet<EntryId> = over.into_iter().collect();
@@ -21,13 +26,18 @@ pub(crate) fn expire(state: &mut State) {
         let Some(at) = state
             .entries
             .get(&id)
-            .filter(|e| ledger::expires_at(state, e.view.state, e.view.deadline).is_some_and(|d| d <= now))
+            .filter(|e| {
+                ledger::expires_at(state, e.view.state, e.view.deadline).is_some_and(|d| d <= now)
+            })
             .map(|e| e.view.state)
         else {
             continue;
         };
         let event = match at {
-            EntryState::Queued | EntryState::AwaitingApproval | EntryState::Approved | EntryState::Permitted => LedgerEvent::Expire,
+            EntryState::Queued
+            | EntryState::AwaitingApproval
+            | EntryState::Approved
+            | EntryState::Permitted => LedgerEvent::Expire,
             EntryState::Claimed => LedgerEvent::CannotTell,
             EntryState::Observing => LedgerEvent::GradedInconclusive,
             _ => continue,
@@ -39,7 +49,11 @@ pub(crate) fn expire(state: &mut State) {
 /// Removes data that is kept only for a while. No decision depends on whether it is still there, so
 /// this runs only on ticks.
 pub(crate) fn prune(state: &mut State) {
-    let (now, retention_ms, episode_ms) = (state.now(), state.settings.request_retention_ms, state.settings.episode_ms);
+    let (now, retention_ms, episode_ms) = (
+        state.now(),
+        state.settings.request_retention_ms,
+        state.settings.episode_ms,
+    );
     state.dedupe.prune(now, retention_ms);
     cooldown::prune(state);
     denials::prune(state);

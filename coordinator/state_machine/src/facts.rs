@@ -14,8 +14,12 @@ use std::collections::BTreeSet;
 
 /// Returns the record of a cluster, and creates it if necessary. `None` if there are too many
 /// clusters.
-pub(crate) fn get_or_create<'a>(state: &'a mut State, cluster: &ClusterName) -> Option<&'a mut ClusterRecord> {
-    if !state.clusters.contains_key(cluster) && state.clusters.len() >= state.settings.clusters_max {
+pub(crate) fn get_or_create<'a>(
+    state: &'a mut State,
+    cluster: &ClusterName,
+) -> Option<&'a mut ClusterRecord> {
+    if !state.clusters.contains_key(cluster) && state.clusters.len() >= state.settings.clusters_max
+    {
         return None;
     }
     Some(state.clusters.entry(cluster.clone()).or_default())
@@ -24,36 +28,81 @@ pub(crate) fn get_or_create<'a>(state: &'a mut State, cluster: &ClusterName) -> 
 /// Stores a complete reading, if it is newer than the last one.
 pub(crate) fn post(state: &mut State, facts: &ClusterFacts) -> Reply {
     let level = state.rule_level();
-    accept(state, facts, |book, echo| book.facts = Some(guard::strip_for_level(level, ClusterFacts { echo, ..facts.clone() })))
+    accept(state, facts, |book, echo| {
+        book.facts = Some(guard::strip_for_level(
+            level,
+            ClusterFacts {
+                echo,
+                ..facts.clone()
+            },
+        ))
+    })
 }
 
 /// Applies the changes since reading `since`, if that is the stored reading.
-pub(crate) fn post_changes(state: &mut State, changes: &ClusterFacts, since: u64, gone: &BTreeSet<ServiceId>) -> Reply {
+pub(crate) fn post_changes(
+    state: &mut State,
+    changes: &ClusterFacts,
+    since: u64,
+    gone: &BTreeSet<ServiceId>,
+) -> Reply {
     if state.rule_level() < RuleLevel::SECOND {
-        return Reply::refused(LimitRule::NotAllowed, "a coordinator node does not know this command yet: post all facts".to_owned());
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            "a coordinator node does not know this command yet: post all facts".to_owned(),
+        );
     }
-    let known = state.clusters.get(&changes.cluster).and_then(|book| book.facts.as_ref());
-    let Some(known) = known.filter(|known| (known.observer_epoch, known.seq) == (changes.observer_epoch, since)) else {
-        let why = format!("reading {since} of {} is not the last one that was taken: post all facts", changes.cluster);
+    let known = state
+        .clusters
+        .get(&changes.cluster)
+        .and_then(|book| book.facts.as_ref());
+    let Some(known) =
+        known.filter(|known| (known.observer_epoch, known.seq) == (changes.observer_epoch, since))
+    else {
+        let why = format!(
+            "reading {since} of {} is not the last one that was taken: post all facts",
+            changes.cluster
+        );
         return Reply::refused(LimitRule::StaleFacts, why);
     };
-    let kept = || known.services.iter().filter(|(service, _)| !gone.contains(*service) && !changes.services.contains_key(*service));
+    let kept = || {
+        known.services.iter().filter(|(service, _)| {
+            !gone.contains(*service) && !changes.services.contains_key(*service)
+        })
+    };
     let count = kept().count() + changes.services.len();
-    if let Err(violation) = validation::check_services(&changes.cluster, kept().chain(&changes.services), count) {
-        return Reply::Refused { violations: vec![violation] };
+    if let Err(violation) =
+        validation::check_services(&changes.cluster, kept().chain(&changes.services), count)
+    {
+        return Reply::Refused {
+            violations: vec![violation],
+        };
     }
     accept(state, changes, |book, echo| {
         if let Some(known) = &mut book.facts {
-            known.apply_changes(ClusterFacts { echo, ..changes.clone() }, gone);
+            known.apply_changes(
+                ClusterFacts {
+                    echo,
+                    ..changes.clone()
+                },
+                gone,
+            );
         }
     })
 }
 
 /// Stores a reading, if it comes from the current observer and is newer than the last one.
-fn accept(state: &mut State, facts: &ClusterFacts, keep: impl FnOnce(&mut ClusterRecord, Timestamp)) -> Reply {
+fn accept(
+    state: &mut State,
+    facts: &ClusterFacts,
+    keep: impl FnOnce(&mut ClusterRecord, Timestamp),
+) -> Reply {
     let now = state.now();
     let Some(book) = state.clusters.get_mut(&facts.cluster) else {
-        return Reply::refused(LimitRule::NotAllowed, format!("no observer of {} has registered", facts.cluster));
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            format!("no observer of {} has registered", facts.cluster),
+        );
     };
     if facts.observer_epoch != book.observer_epoch || book.observer_epoch == 0 {
         return Reply::refused(
@@ -65,32 +114,63 @@ fn accept(state: &mut State, facts: &ClusterFacts, keep: impl FnOnce(&mut Cluste
         );
     }
     if facts.echo > now {
-        return Reply::refused(LimitRule::Malformed, format!("the facts echo {}, the coordinator's clock is at {now}", facts.echo));
-    }
-    if let Some(known) = book.facts.as_ref().filter(|known| (known.observer_epoch, known.seq) >= (facts.observer_epoch, facts.seq)) {
         return Reply::refused(
-            LimitRule::StaleFacts,
-            format!("reading {} of {} is not newer than {}: dropped", facts.seq, facts.cluster, known.seq),
+            LimitRule::Malformed,
+            format!(
+                "the facts echo {}, the coordinator's clock is at {now}",
+                facts.echo
+            ),
         );
     }
-    let gap_ms = book.facts.as_ref().map(|before| facts.echo.since_ms(before.echo));
-    book.recent.record_reading(now, gap_ms, state.settings.limits.facts_ttl_ms);
-    keep(book, if is_planted(Fault::FactsAgedByArrival) { now } else { facts.echo });
+    if let Some(known) = book
+        .facts
+        .as_ref()
+        .filter(|known| (known.observer_epoch, known.seq) >= (facts.observer_epoch, facts.seq))
+    {
+        return Reply::refused(
+            LimitRule::StaleFacts,
+            format!(
+                "reading {} of {} is not newer than {}: dropped",
+                facts.seq, facts.cluster, known.seq
+            ),
+        );
+    }
+    let gap_ms = book
+        .facts
+        .as_ref()
+        .map(|before| facts.echo.since_ms(before.echo));
+    book.recent
+        .record_reading(now, gap_ms, state.settings.limits.facts_ttl_ms);
+    keep(
+        book,
+        if is_planted(Fault::FactsAgedByArrival) {
+            now
+        } else {
+            facts.echo
+        },
+    );
     Reply::Done
 }
 
 /// Returns true if the newest reading started after the last release of budget. An older reading
 /// may not show the pods that the released action still disrupts [M10].
 pub(crate) fn read_after_release(state: &State, cluster: &ClusterName) -> bool {
-    state.clusters.get(cluster).is_some_and(|book| match (&book.facts, book.released_at) {
-        (Some(facts), Some(released)) => facts.echo > released,
-        (Some(_), None) => true,
-        (None, _) => false,
-    })
+    state
+        .clusters
+        .get(cluster)
+        .is_some_and(|book| match (&book.facts, book.released_at) {
+            (Some(facts), Some(released)) => facts.echo > released,
+            (Some(_), None) => true,
+            (None, _) => false,
+        })
 }
 
 /// Returns true if the facts are recent enough for decisions (I11).
 pub(crate) fn are_fresh(state: &State, cluster: &ClusterName) -> bool {
-    let age_ms = state.clusters.get(cluster).and_then(|b| b.facts.as_ref()).map(|f| state.now().since_ms(f.echo));
+    let age_ms = state
+        .clusters
+        .get(cluster)
+        .and_then(|b| b.facts.as_ref())
+        .map(|f| state.now().since_ms(f.echo));
     age_ms.is_some_and(|ms| (0..=state.settings.limits.facts_ttl_ms).contains(&ms))
 }

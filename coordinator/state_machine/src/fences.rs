@@ -11,23 +11,43 @@ use std::collections::BTreeSet;
 /// Returns the clusters whose fences are confirmed for the current stop epoch, and those where they
 /// are missing. No fences are needed before the first STOP.
 pub(crate) fn confirmed_and_missing(state: &State) -> (Vec<ClusterName>, Vec<ClusterName>) {
-    let fenced = state.clusters.iter().filter(|(_, book)| book.needs_fence && state.stop.epoch > 0);
-    let (confirmed, missing): (Vec<_>, Vec<_>) = fenced.partition(|(_, book)| book.fence_stop_epoch >= state.stop.epoch);
-    let names = |books: Vec<(&ClusterName, _)>| books.into_iter().map(|(cluster, _)| cluster.clone()).collect();
+    let fenced = state
+        .clusters
+        .iter()
+        .filter(|(_, book)| book.needs_fence && state.stop.epoch > 0);
+    let (confirmed, missing): (Vec<_>, Vec<_>) =
+        fenced.partition(|(_, book)| book.fence_stop_epoch >= state.stop.epoch);
+    let names = |books: Vec<(&ClusterName, _)>| {
+        books
+            .into_iter()
+            .map(|(cluster, _)| cluster.clone())
+            .collect()
+    };
     (names(confirmed), names(missing))
 }
 
 /// Returns the clusters whose targets are not fenced, or where a write of the lost group may still
 /// land.
 pub(crate) fn unfenced(state: &State) -> BTreeSet<ClusterName> {
-    let waiting = state.open.iter().filter_map(|id| state.entries.get(id)).filter(|e| e.waits_for_fence());
-    waiting.map(|e| e.cluster().clone()).chain(confirmed_and_missing(state).1).collect()
+    let waiting = state
+        .open
+        .iter()
+        .filter_map(|id| state.entries.get(id))
+        .filter(|e| e.waits_for_fence());
+    waiting
+        .map(|e| e.cluster().clone())
+        .chain(confirmed_and_missing(state).1)
+        .collect()
 }
 
 /// Records that the cluster's targets refuse all writes of the lost group. The new group has not
 /// claimed anything yet.
 pub(crate) fn confirm_fences(state: &mut State, cluster: &ClusterName) {
-    let waiting = state.open.iter().filter_map(|id| state.entries.get(id)).filter(|e| e.cluster() == cluster && e.waits_for_fence());
+    let waiting = state
+        .open
+        .iter()
+        .filter_map(|id| state.entries.get(id))
+        .filter(|e| e.cluster() == cluster && e.waits_for_fence());
     let waiting: Vec<EntryId> = waiting.map(|e| e.id().clone()).collect();
     for id in waiting {
         ledger::confirm_fence(state, &id);
@@ -38,10 +58,17 @@ pub(crate) fn confirm_fences(state: &mut State, cluster: &ClusterName) {
 /// also covers clusters that the backup does not contain.
 pub(crate) fn not_fenced(state: &State, cluster: &ClusterName) -> Option<Violation> {
     let epoch = state.tokens.restore_epoch();
-    let fenced = state.clusters.get(cluster).map_or(0, |b| b.fence_stop_epoch);
+    let fenced = state
+        .clusters
+        .get(cluster)
+        .map_or(0, |b| b.fence_stop_epoch);
     if fenced >= FencingToken::new(epoch, 0).0 || is_planted(Fault::OldPermitAfterRestore) {
         return None;
     }
     let invariant = Some(picket_core::invariants::Invariant::I3);
-    Some(Violation::new(LimitRule::Restoring, invariant, format!("the sinks of {cluster} are not fenced at restore epoch {epoch}")))
+    Some(Violation::new(
+        LimitRule::Restoring,
+        invariant,
+        format!("the sinks of {cluster} are not fenced at restore epoch {epoch}"),
+    ))
 }

@@ -1,4 +1,5 @@
-//! Records changes that operators made, with their source, as evidence for or against Picket's proposals. The evidence is independent, because Picket did not prompt it.
+//! Records changes that operators made, with their source, as evidence for or against Picket's
+//! proposals. The evidence is independent, because Picket did not prompt it.
 
 use crate::phase::{self, CountResult, Judgement};
 use crate::reply::Reply;
@@ -9,9 +10,16 @@ use picket_core::ids::EntryId;
 use picket_core::limits::LimitRule;
 
 /// Records the observer's evidence, once for each entry, and only if Picket did not act itself.
-pub(crate) fn record_evidence(state: &mut State, id: &EntryId, observer_epoch: u64, evidence: &ForeignEvidence) -> Reply {
+pub(crate) fn record_evidence(
+    state: &mut State,
+    id: &EntryId,
+    observer_epoch: u64,
+    evidence: &ForeignEvidence,
+) -> Reply {
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
+        return Reply::Refused {
+            violations: vec![authority::unknown_entry(id)],
+        };
     };
     if let Err(refused) = grade::check_epoch(state, entry, observer_epoch) {
         return refused;
@@ -20,23 +28,44 @@ pub(crate) fn record_evidence(state: &mut State, id: &EntryId, observer_epoch: u
     if entry.was_claimed() || entry.is_undo() || proposal.replay {
         return Reply::refused(
             LimitRule::NotAllowed,
-            format!("{id} was claimed, takes another act back, or is of a replay: it proves nothing"),
+            format!(
+                "{id} was claimed, takes another act back, or is of a replay: it proves nothing"
+            ),
         );
     }
     if entry.view.by_others.is_some() {
         return Reply::Done;
     }
-    let (agent, incident, cause) = (proposal.agent, proposal.incident.clone(), proposal.cause.to_string());
+    let (agent, incident, cause) = (
+        proposal.agent,
+        proposal.incident.clone(),
+        proposal.cause.to_string(),
+    );
     let episode = format!("{}|{cause}", entry.view.work.action().service);
-    let judged = Judgement { agent, episode: &episode, cause: &cause, diagnosed: true, stated: None, correct: evidence.agrees };
+    let judged = Judgement {
+        agent,
+        episode: &episode,
+        cause: &cause,
+        diagnosed: true,
+        stated: None,
+        correct: evidence.agrees,
+    };
     if matches!(phase::count_episode(state, judged), CountResult::Full) {
         let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
-        return bounds::refuse("episodes_max", have, max, "episodes of the last day are remembered");
+        return bounds::refuse(
+            "episodes_max",
+            have,
+            max,
+            "episodes of the last day are remembered",
+        );
     }
     sample::remove_judged(state, &incident);
     let now = state.now();
     if let Some(entry) = state.entries.get_mut(id) {
-        entry.view.by_others = Some(Box::new(ForeignEvidence { at: now, ..evidence.clone() }));
+        entry.view.by_others = Some(Box::new(ForeignEvidence {
+            at: now,
+            ..evidence.clone()
+        }));
     }
     ledger::record(state, id);
     Reply::Done

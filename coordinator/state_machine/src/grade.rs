@@ -13,45 +13,80 @@ use picket_core::outcome::Outcome;
 
 /// Grades an entry that is being observed. An entry that is already Inconclusive can only be graded
 /// as regressed.
-pub(crate) fn grade(state: &mut State, id: &EntryId, observer_epoch: u64, outcome: &Outcome) -> Reply {
+pub(crate) fn grade(
+    state: &mut State,
+    id: &EntryId,
+    observer_epoch: u64,
+    outcome: &Outcome,
+) -> Reply {
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
+        return Reply::Refused {
+            violations: vec![authority::unknown_entry(id)],
+        };
     };
     if let Err(refused) = check_epoch(state, entry, observer_epoch) {
         return refused;
     }
     let at = entry.view.state;
     let regressed = matches!(outcome, Outcome::Regressed { .. });
-    if at == EntryState::Settled && regressed && state.rule_level() >= RuleLevel::THIRD && !entry.is_undo() {
+    if at == EntryState::Settled
+        && regressed
+        && state.rule_level() >= RuleLevel::THIRD
+        && !entry.is_undo()
+    {
         return regress_late(state, id, outcome);
     }
     if at != EntryState::Observing && !(at == EntryState::Inconclusive && regressed) {
-        return Reply::refused(LimitRule::NotAllowed, format!("{id} is {at:?}: the grade is only audited"));
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            format!("{id} is {at:?}: the grade is only audited"),
+        );
     }
     let keep = outcome.clone();
     let done = match outcome {
         Outcome::Recovered { .. } | Outcome::NoEffect { .. } => {
-            ledger::step_with(state, id, LedgerEvent::Graded, |e| e.view.outcome = Some(keep))
+            ledger::step_with(state, id, LedgerEvent::Graded, |e| {
+                e.view.outcome = Some(keep)
+            })
         }
-        Outcome::Inconclusive { .. } => ledger::step_with(state, id, LedgerEvent::GradedInconclusive, |e| e.view.outcome = Some(keep)),
+        Outcome::Inconclusive { .. } => {
+            ledger::step_with(state, id, LedgerEvent::GradedInconclusive, |e| {
+                e.view.outcome = Some(keep)
+            })
+        }
         Outcome::Regressed { .. } => return regress(state, id, keep, at),
     };
-    done.map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| Reply::Done)
+    done.map_or_else(
+        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
+        |_| Reply::Done,
+    )
 }
 
-/// Processes a regression that appeared after a good grade had settled the entry. If an undo is not possible yet, the observer repeats the
-/// grade. The regression does not count against the agent: its diagnosis was right, and after a recovery the harm may come from another
-/// fault.
+/// Processes a regression that appeared after a good grade had settled the entry. If an undo is not
+/// possible yet, the observer repeats the grade. The regression does not count against the agent:
+/// its diagnosis was right, and after a recovery the harm may come from another fault.
 fn regress_late(state: &mut State, id: &EntryId, outcome: &Outcome) -> Reply {
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
+        return Reply::Refused {
+            violations: vec![authority::unknown_entry(id)],
+        };
     };
-    if !matches!(entry.view.outcome, Some(Outcome::Recovered { .. } | Outcome::NoEffect { .. })) {
-        return Reply::refused(LimitRule::NotAllowed, format!("{id} was not settled by a grade: this one is only audited"));
+    if !matches!(
+        entry.view.outcome,
+        Some(Outcome::Recovered { .. } | Outcome::NoEffect { .. })
+    ) {
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            format!("{id} was not settled by a grade: this one is only audited"),
+        );
     }
     let can_be_undone = entry.undoable().is_some();
-    if let Err(violation) = undo::check_can_begin_late(state, id).or_else(|why| if can_be_undone { Err(why) } else { Ok(()) }) {
-        return Reply::Refused { violations: vec![violation] };
+    if let Err(violation) = undo::check_can_begin_late(state, id)
+        .or_else(|why| if can_be_undone { Err(why) } else { Ok(()) })
+    {
+        return Reply::Refused {
+            violations: vec![violation],
+        };
     }
     let pages = !can_be_undone && state.rule_level() >= RuleLevel::FOURTH;
     if let Some(entry) = state.entries.get_mut(id) {
@@ -68,11 +103,15 @@ fn regress_late(state: &mut State, id: &EntryId, outcome: &Outcome) -> Reply {
 
 /// Refuses a message unless it comes from the current observer [M13].
 pub(crate) fn check_epoch(state: &State, entry: &Entry, observer_epoch: u64) -> Result<(), Reply> {
-    let current = state.clusters.get(entry.cluster()).map_or(0, |b| b.observer_epoch);
+    let current = state
+        .clusters
+        .get(entry.cluster())
+        .map_or(0, |b| b.observer_epoch);
     if current != 0 && observer_epoch == current {
         return Ok(());
     }
-    let why = format!("observer epoch {observer_epoch} is not the current one ({current}): only audited");
+    let why =
+        format!("observer epoch {observer_epoch} is not the current one ({current}): only audited");
     Err(Reply::refused(LimitRule::NotAllowed, why))
 }
 
@@ -80,11 +119,17 @@ pub(crate) fn check_epoch(state: &State, entry: &Entry, observer_epoch: u64) -> 
 /// Inconclusive, which pages a person and never counts as recovered. This also happens if an undo
 /// itself regressed.
 fn regress(state: &mut State, id: &EntryId, outcome: Outcome, at: EntryState) -> Reply {
-    let first_time = state.entries.get(id).is_some_and(|e| e.view.outcome.as_ref().is_none_or(|o| !matches!(o, Outcome::Regressed { .. })));
+    let first_time = state.entries.get(id).is_some_and(|e| {
+        e.view
+            .outcome
+            .as_ref()
+            .is_none_or(|o| !matches!(o, Outcome::Regressed { .. }))
+    });
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.outcome = Some(outcome);
     }
-    let undone = undo::check_can_begin(state, id).is_ok() && undo::begin(state, id, LedgerEvent::BeginUndo).is_ok();
+    let undone = undo::check_can_begin(state, id).is_ok()
+        && undo::begin(state, id, LedgerEvent::BeginUndo).is_ok();
     if !undone {
         if at == EntryState::Observing {
             let _ = ledger::step(state, id, LedgerEvent::GradedInconclusive);

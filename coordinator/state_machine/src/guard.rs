@@ -18,15 +18,21 @@ pub(crate) fn reasons(state: &State, entry: &Entry) -> Vec<Violation> {
         return Vec::new();
     }
     let action = entry.view.work.action();
-    let facts = state.clusters.get(entry.cluster()).and_then(|book| book.facts.as_ref());
+    let facts = state
+        .clusters
+        .get(entry.cluster())
+        .and_then(|book| book.facts.as_ref());
     // The limits refuse a service that the facts do not contain.
-    facts.and_then(|facts| facts.services.get(&action.service)).map(|known| check_guard(action, known)).unwrap_or_default()
+    facts
+        .and_then(|facts| facts.services.get(&action.service))
+        .map(|known| check_guard(action, known))
+        .unwrap_or_default()
 }
 
 /// Returns true if one of these reasons requires a person's approval.
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
-    let forgotten =
-        is_planted(Fault::GuardIgnored) || (is_planted(Fault::GuardOnlyAtProposal) && entry.view.state == EntryState::Permitted);
+    let forgotten = is_planted(Fault::GuardIgnored)
+        || (is_planted(Fault::GuardOnlyAtProposal) && entry.view.state == EntryState::Permitted);
     !forgotten && !reasons(state, entry).is_empty()
 }
 
@@ -41,7 +47,9 @@ pub(crate) fn explain(state: &State, entry: &mut Entry) {
 
 /// Counts a violation if a claimed action needed a person's approval and did not have it.
 pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
-    let Some(entry) = state.entries.get(id) else { return };
+    let Some(entry) = state.entries.get(id) else {
+        return;
+    };
     if !entry.approved_under(state.stop.epoch) && !reasons(state, entry).is_empty() {
         state.count_violation(Invariant::I13);
     }
@@ -53,6 +61,17 @@ pub(crate) fn strip_for_level(level: RuleLevel, facts: ClusterFacts) -> ClusterF
     if level >= RuleLevel::SECOND {
         return facts;
     }
-    let older = |facts: ServiceFacts| ServiceFacts { guard: Guard::Unknown, kept_ready: None, ..facts };
-    ClusterFacts { services: facts.services.into_iter().map(|(service, facts)| (service, older(facts))).collect(), ..facts }
+    let older = |facts: ServiceFacts| ServiceFacts {
+        guard: Guard::Unknown,
+        kept_ready: None,
+        ..facts
+    };
+    ClusterFacts {
+        services: facts
+            .services
+            .into_iter()
+            .map(|(service, facts)| (service, older(facts)))
+            .collect(),
+        ..facts
+    }
 }

@@ -16,25 +16,51 @@ use picket_core::oscillation::opposes;
 
 /// Returns the limits of this module that the action breaks. The caller exempts undos.
 pub(crate) fn violations(state: &State, entry: &Entry) -> Vec<Violation> {
-    let (now, rules, action) = (state.now(), &state.settings.limits, entry.view.work.action());
-    let looks = !(is_planted(Fault::FreezeOnlyAtProposal) && entry.view.state == EntryState::Permitted);
-    let mut broken: Vec<Violation> = check_freezes(&state.settings.freezes, action, now).filter(|_| looks).into_iter().collect();
+    let (now, rules, action) = (
+        state.now(),
+        &state.settings.limits,
+        entry.view.work.action(),
+    );
+    let looks =
+        !(is_planted(Fault::FreezeOnlyAtProposal) && entry.view.state == EntryState::Permitted);
+    let mut broken: Vec<Violation> = check_freezes(&state.settings.freezes, action, now)
+        .filter(|_| looks)
+        .into_iter()
+        .collect();
     let cluster = entry.cluster();
-    let Some(recent) = state.clusters.get(cluster).map(|book| &book.recent) else { return broken };
-    let forgotten = |breaker: &&BreakerView| is_planted(Fault::BreakerClosesWithTime) && now.since_ms(breaker.since) > 60_000;
-    if let Some(breaker) = recent.breaker.as_ref().filter(|breaker| !forgotten(breaker)) {
-        let why = format!("the breaker of {cluster} is open: {}; `picket cluster reset {cluster}` closes it", breaker.why);
+    let Some(recent) = state.clusters.get(cluster).map(|book| &book.recent) else {
+        return broken;
+    };
+    let forgotten = |breaker: &&BreakerView| {
+        is_planted(Fault::BreakerClosesWithTime) && now.since_ms(breaker.since) > 60_000
+    };
+    if let Some(breaker) = recent
+        .breaker
+        .as_ref()
+        .filter(|breaker| !forgotten(breaker))
+    {
+        let why = format!(
+            "the breaker of {cluster} is open: {}; `picket cluster reset {cluster}` closes it",
+            breaker.why
+        );
         broken.push(Violation::new(LimitRule::BreakerOpen, None, why));
     }
     let hour_ago = now.plus_ms(-state.settings.hour_ms);
     let acts = recent.acts.iter().filter(|act| act.at > hour_ago).count();
     if acts >= rules.max_actions_per_hour as usize {
-        let why = format!("{acts} acts within the hour in {cluster}, {} are allowed", rules.max_actions_per_hour);
+        let why = format!(
+            "{acts} acts within the hour in {cluster}, {} are allowed",
+            rules.max_actions_per_hour
+        );
         broken.push(Violation::new(LimitRule::RateLimit, None, why));
     }
     let watched_ms = recent.watched_since.map_or(0, |since| now.since_ms(since));
     if watched_ms < rules.warmup_ms {
-        let why = format!("{cluster} has been watched for {} s without a gap, {} are asked for", watched_ms / 1000, rules.warmup_ms / 1000);
+        let why = format!(
+            "{cluster} has been watched for {} s without a gap, {} are asked for",
+            watched_ms / 1000,
+            rules.warmup_ms / 1000
+        );
         broken.push(Violation::new(LimitRule::ColdStart, None, why));
     }
     broken
@@ -48,18 +74,32 @@ pub(crate) fn oscillates(state: &State, entry: &Entry) -> Option<Violation> {
     let action = entry.view.work.action();
     let recent = &state.clusters.get(entry.cluster())?.recent;
     let hour_ago = state.now().plus_ms(-state.settings.hour_ms);
-    let mut here = recent.acts.iter().rev().filter(|act| act.at > hour_ago && act.service == action.service);
+    let mut here = recent
+        .acts
+        .iter()
+        .rev()
+        .filter(|act| act.at > hour_ago && act.service == action.service);
     let why = here.find_map(|act| opposes(&action.remediation, &act.remediation))?;
-    Some(Violation::new(LimitRule::Oscillation, None, format!("{} within the hour: {why}", action.service)))
+    Some(Violation::new(
+        LimitRule::Oscillation,
+        None,
+        format!("{} within the hour: {why}", action.service),
+    ))
 }
 
 /// Records a claimed action, unless it is an undo.
 pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
     let (now, hour_ms) = (state.now(), state.settings.hour_ms);
-    let Some(entry) = state.entries.get(id).filter(|entry| !entry.is_undo()) else { return };
+    let Some(entry) = state.entries.get(id).filter(|entry| !entry.is_undo()) else {
+        return;
+    };
     let action = entry.view.work.action();
     if let Some(book) = state.clusters.get_mut(entry.cluster()) {
-        book.recent.acts.push_back(RecentAction { at: now, service: action.service.clone(), remediation: action.remediation.clone() });
+        book.recent.acts.push_back(RecentAction {
+            at: now,
+            service: action.service.clone(),
+            remediation: action.remediation.clone(),
+        });
         book.recent.prune(now.plus_ms(-hour_ms));
     }
 }
@@ -67,12 +107,24 @@ pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
 /// Records that a claimed action has changed to state `to`. Too many bad ends within an hour open
 /// the breaker, because they show that Picket's assumptions about the cluster are wrong.
 pub(crate) fn record_outcome(state: &mut State, cluster: &ClusterName, to: EntryState) {
-    let is_bad = matches!(to, EntryState::Undoing | EntryState::Inconclusive | EntryState::Indeterminate | EntryState::UndoFailed);
+    let is_bad = matches!(
+        to,
+        EntryState::Undoing
+            | EntryState::Inconclusive
+            | EntryState::Indeterminate
+            | EntryState::UndoFailed
+    );
     if !is_bad {
         return;
     }
-    let (now, hour_ms, most) = (state.now(), state.settings.hour_ms, state.settings.limits.breaker_failures as usize);
-    let Some(book) = state.clusters.get_mut(cluster) else { return };
+    let (now, hour_ms, most) = (
+        state.now(),
+        state.settings.hour_ms,
+        state.settings.limits.breaker_failures as usize,
+    );
+    let Some(book) = state.clusters.get_mut(cluster) else {
+        return;
+    };
     book.recent.failures.push_back(now);
     book.recent.prune(now.plus_ms(-hour_ms));
     let failures = book.recent.failures.len();
@@ -85,7 +137,10 @@ pub(crate) fn record_outcome(state: &mut State, cluster: &ClusterName, to: Entry
 /// Closes the breaker at a person's request.
 pub(crate) fn reset(state: &mut State, who: &Principal, cluster: &ClusterName) -> Reply {
     let Some(book) = state.clusters.get_mut(cluster) else {
-        return Reply::refused(LimitRule::NotAllowed, format!("{who}: no observer or actuator of {cluster} has registered"));
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            format!("{who}: no observer or actuator of {cluster} has registered"),
+        );
     };
     book.recent.breaker = None;
     book.recent.failures.clear();

@@ -6,7 +6,9 @@ use crate::permitted::{sign_answer, watch_page};
 use crate::settings::Settings;
 use crate::state::State;
 use ed25519_dalek::{SigningKey, VerifyingKey};
-use picket_core::coordination::{Answer, Attributed, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage};
+use picket_core::coordination::{
+    Answer, Attributed, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage,
+};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::ports::{Coordinator, PortError, PortResult};
 use picket_core::time::Clock;
@@ -33,23 +35,38 @@ impl InMemoryCoordinator {
     /// facts refer to a real time.
     #[must_use]
     pub fn new(settings: Settings, signing_key: SigningKey, clock: Clock) -> Self {
-        let made = Self { shared: Arc::new(Shared { state: Mutex::new(State::new(settings)), key: signing_key, clock }) };
+        let made = Self {
+            shared: Arc::new(Shared {
+                state: Mutex::new(State::new(settings)),
+                key: signing_key,
+                clock,
+            }),
+        };
         made.tick();
         // No older node or log exists, so the newest rules can apply at once.
-        let raise = Command::RaiseRules { level: RuleLevel::NEWEST.0 };
-        let _ = made.shared.submit(&Principal::Node(0), RequestId::from("rules"), raise);
+        let raise = Command::RaiseRules {
+            level: RuleLevel::NEWEST.0,
+        };
+        let _ = made
+            .shared
+            .submit(&Principal::Node(0), RequestId::from("rules"), raise);
         made
     }
 
     /// Returns a client for one principal.
     #[must_use]
     pub fn handle(&self, principal: Principal) -> InMemoryHandle {
-        InMemoryHandle { shared: Arc::clone(&self.shared), principal }
+        InMemoryHandle {
+            shared: Arc::clone(&self.shared),
+            principal,
+        }
     }
 
     /// Expires everything whose deadline has passed.
     pub fn tick(&self) {
-        let _ = self.shared.submit(&Principal::Node(0), RequestId::from("tick"), Command::Tick);
+        let _ = self
+            .shared
+            .submit(&Principal::Node(0), RequestId::from("tick"), Command::Tick);
     }
 
     /// Returns a copy of the whole state.
@@ -70,15 +87,27 @@ impl InMemoryCoordinator {
 
 impl Shared {
     fn lock(&self) -> PortResult<MutexGuard<'_, State>> {
-        self.state
-            .lock()
-            .map_err(|_| PortError::Damaged { what: "the in-memory coordinator".to_owned(), why: "a command panicked".to_owned() })
+        self.state.lock().map_err(|_| PortError::Damaged {
+            what: "the in-memory coordinator".to_owned(),
+            why: "a command panicked".to_owned(),
+        })
     }
 
-    fn submit(&self, principal: &Principal, request_id: RequestId, command: Command) -> PortResult<Answer> {
+    fn submit(
+        &self,
+        principal: &Principal,
+        request_id: RequestId,
+        command: Command,
+    ) -> PortResult<Answer> {
         let at = (self.clock)();
         let mut state = self.lock()?;
-        let attributed = Attributed::new(principal.clone(), Request { request_id, command });
+        let attributed = Attributed::new(
+            principal.clone(),
+            Request {
+                request_id,
+                command,
+            },
+        );
         let response = apply(&mut state, &attributed, at);
         Ok(sign_answer(&state, &response.answer, &self.key))
     }

@@ -25,7 +25,12 @@ pub(crate) fn is_needed_by(state: &State, entry: &Entry) -> bool {
 }
 
 /// Grants free scopes with new tokens. The caller has checked that they are free.
-pub(crate) fn grant(state: &mut State, holder: Holder, scopes: &[Scope], terms: LeaseTerms) -> BTreeMap<Scope, FencingToken> {
+pub(crate) fn grant(
+    state: &mut State,
+    holder: Holder,
+    scopes: &[Scope],
+    terms: LeaseTerms,
+) -> BTreeMap<Scope, FencingToken> {
     let mut taken = Vec::with_capacity(scopes.len());
     for scope in scopes {
         let last = state.leases.last_token(scope);
@@ -35,10 +40,20 @@ pub(crate) fn grant(state: &mut State, holder: Holder, scopes: &[Scope], terms: 
         }
         taken.push((scope.clone(), token));
     }
-    let Some((_, first)) = taken.first() else { return BTreeMap::new() };
+    let Some((_, first)) = taken.first() else {
+        return BTreeMap::new();
+    };
     let id = first.0;
     let tokens = taken.iter().cloned().collect();
-    state.leases.insert(id, Arc::new(Lease { holder, scopes: taken, terms, preempt_at: None }));
+    state.leases.insert(
+        id,
+        Arc::new(Lease {
+            holder,
+            scopes: taken,
+            terms,
+            preempt_at: None,
+        }),
+    );
     tokens
 }
 
@@ -66,10 +81,27 @@ pub(crate) fn entry_terms(state: &State, starved: bool) -> LeaseTerms {
 /// expire.
 pub(crate) fn reissue(state: &mut State) {
     let held: Vec<LeaseId> = state.leases.iter().map(|(id, _)| id).collect();
-    let held: Vec<Lease> = held.into_iter().filter_map(|id| state.leases.remove(id)).collect();
-    for Lease { holder, scopes, terms, .. } in held {
+    let held: Vec<Lease> = held
+        .into_iter()
+        .filter_map(|id| state.leases.remove(id))
+        .collect();
+    for Lease {
+        holder,
+        scopes,
+        terms,
+        ..
+    } in held
+    {
         let scopes: Vec<Scope> = scopes.into_iter().map(|(scope, _)| scope).collect();
-        let tokens = grant(state, holder.clone(), &scopes, LeaseTerms { offered: None, ..terms });
+        let tokens = grant(
+            state,
+            holder.clone(),
+            &scopes,
+            LeaseTerms {
+                offered: None,
+                ..terms
+            },
+        );
         if let Holder::Entry(id) = holder
             && let Some(entry) = state.entries.get_mut(&id)
         {

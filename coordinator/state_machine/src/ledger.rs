@@ -43,7 +43,11 @@ pub(crate) fn insert(state: &mut State, mut entry: Entry) -> EntryId {
 }
 
 /// Moves an entry to the next state.
-pub(crate) fn step(state: &mut State, id: &EntryId, event: LedgerEvent) -> Result<EntryState, ForbiddenTransition> {
+pub(crate) fn step(
+    state: &mut State,
+    id: &EntryId,
+    event: LedgerEvent,
+) -> Result<EntryState, ForbiddenTransition> {
     step_with(state, id, event, |_| {})
 }
 
@@ -60,7 +64,10 @@ pub(crate) fn step_with(
 ) -> Result<EntryState, ForbiddenTransition> {
     let now = state.now();
     // A missing entry was removed. `Expired` is terminal, so `next` refuses every event for it.
-    let from = state.entries.get(id).map_or(EntryState::Expired, |e| e.view.state);
+    let from = state
+        .entries
+        .get(id)
+        .map_or(EntryState::Expired, |e| e.view.state);
     let to = match next(from, event) {
         Ok(to) => to,
         Err(forbidden) => match planted::unchecked(event) {
@@ -73,7 +80,9 @@ pub(crate) fn step_with(
     };
     set_deadline(state, id, None);
     let until = deadline(state, to, now);
-    let Some(entry) = state.entries.get_mut(id) else { return Err(ForbiddenTransition { from, event }) };
+    let Some(entry) = state.entries.get_mut(id) else {
+        return Err(ForbiddenTransition { from, event });
+    };
     let reserved = entry.reserves();
     edit(entry);
     entry.view.state = to;
@@ -86,7 +95,10 @@ pub(crate) fn step_with(
     };
     let (cluster, parent) = (entry.cluster().clone(), entry.view.parent.clone());
     let (claimed, undo, reserves) = (entry.was_claimed(), entry.is_undo(), entry.reserves());
-    let (service, kind) = (entry.view.work.action().service.clone(), entry.view.work.action().kind());
+    let (service, kind) = (
+        entry.view.work.action().service.clone(),
+        entry.view.work.action().kind(),
+    );
     set_deadline(state, id, until);
     if from == EntryState::Queued {
         state.waiting.leave(&WaiterId::Entry(id.clone()));
@@ -111,9 +123,18 @@ pub(crate) fn step_with(
 /// Releases the budget and the leases that an entry no longer needs. `reserved` is true if it held
 /// budget before the transition.
 fn release_resources(state: &mut State, id: &EntryId, reserved: bool) {
-    let Some(entry) = state.entries.get(id) else { return };
-    let (cluster, acted) = (entry.cluster().clone(), entry.was_claimed() && entry.view.cost_pods > 0);
-    let (released, over, kept) = (reserved && !entry.reserves(), entry.is_over(), lease::is_needed_by(state, entry));
+    let Some(entry) = state.entries.get(id) else {
+        return;
+    };
+    let (cluster, acted) = (
+        entry.cluster().clone(),
+        entry.was_claimed() && entry.view.cost_pods > 0,
+    );
+    let (released, over, kept) = (
+        reserved && !entry.reserves(),
+        entry.is_over(),
+        lease::is_needed_by(state, entry),
+    );
     if over {
         state.open.remove(id);
     }
@@ -129,7 +150,9 @@ fn release_resources(state: &mut State, id: &EntryId, reserved: bool) {
 /// Records that no write of the entry's claim can land any more, and releases what was held only
 /// for that reason.
 pub(crate) fn confirm_fence(state: &mut State, id: &EntryId) {
-    let Some(entry) = state.entries.get_mut(id) else { return };
+    let Some(entry) = state.entries.get_mut(id) else {
+        return;
+    };
     let reserved = entry.reserves();
     entry.view.fenced = true;
     record(state, id);
@@ -138,18 +161,28 @@ pub(crate) fn confirm_fence(state: &mut State, id: &EntryId) {
 
 /// Moves the parent of an undo according to the new state of the undo [M14].
 fn update_parent(state: &mut State, parent: &EntryId, child: &EntryId, at: EntryState) {
-    if state.entries.get(parent).is_some_and(|p| p.view.state == EntryState::Settled) {
+    if state
+        .entries
+        .get(parent)
+        .is_some_and(|p| p.view.state == EntryState::Settled)
+    {
         update_settled_parent(state, parent, child, at);
         return;
     }
-    if state.entries.get(parent).is_none_or(|p| p.view.state != EntryState::Undoing) {
+    if state
+        .entries
+        .get(parent)
+        .is_none_or(|p| p.view.state != EntryState::Undoing)
+    {
         return;
     }
     let event = match at {
         EntryState::Observing => LedgerEvent::ChildApplied,
-        EntryState::Denied | EntryState::Expired | EntryState::Cancelled | EntryState::Failed | EntryState::Indeterminate => {
-            LedgerEvent::ChildEndedOtherwise
-        }
+        EntryState::Denied
+        | EntryState::Expired
+        | EntryState::Cancelled
+        | EntryState::Failed
+        | EntryState::Indeterminate => LedgerEvent::ChildEndedOtherwise,
         _ => return,
     };
     // Undoing has a transition for both events. If that changes, `step` counts a violation.
@@ -158,7 +191,13 @@ fn update_parent(state: &mut State, parent: &EntryId, child: &EntryId, at: Entry
 
 /// Sets the deadline of an entry's current state.
 pub(crate) fn set_deadline(state: &mut State, id: &EntryId, until: Option<Timestamp>) {
-    let Some((of, before)) = state.entries.get(id).map(|e| (e.view.state, e.view.deadline)) else { return };
+    let Some((of, before)) = state
+        .entries
+        .get(id)
+        .map(|e| (e.view.state, e.view.deadline))
+    else {
+        return;
+    };
     if let Some(at) = expires_at(state, of, before) {
         state.deadlines.remove(&(at, id.clone()));
     }
@@ -179,7 +218,10 @@ fn deadline(state: &State, of: EntryState, now: Timestamp) -> Option<Timestamp> 
         EntryState::Approved => s.refresh_ttl_ms,
         EntryState::Permitted => s.permit_ttl_ms,
         EntryState::Claimed => s.act_deadline_ms,
-        EntryState::Observing => s.sync_ttl_ms.saturating_add(s.monitor_window_ms).saturating_add(s.limits.facts_ttl_ms),
+        EntryState::Observing => s
+            .sync_ttl_ms
+            .saturating_add(s.monitor_window_ms)
+            .saturating_add(s.limits.facts_ttl_ms),
         _ => return None,
     };
     Some(now.plus_ms(ms))
@@ -187,9 +229,14 @@ fn deadline(state: &State, of: EntryState, now: Timestamp) -> Option<Timestamp> 
 
 /// Appends the current version of an entry to the change log.
 pub(crate) fn record(state: &mut State, id: &EntryId) {
-    let Some(entry) = state.entries.get(id) else { return };
+    let Some(entry) = state.entries.get(id) else {
+        return;
+    };
     state.log.revision += 1;
-    state.log.kept.push_back((state.log.revision, entry.view.clone()));
+    state
+        .log
+        .kept
+        .push_back((state.log.revision, entry.view.clone()));
     while state.log.kept.len() > state.settings.changes_max {
         state.log.kept.pop_front();
     }
@@ -201,13 +248,26 @@ pub(crate) fn record(state: &mut State, id: &EntryId) {
 fn evict_oldest(state: &mut State) {
     let ended = state.entries.len().saturating_sub(state.open.len());
     if ended > state.settings.entries_ended_max {
-        let oldest = state.entries.iter().find(|(_, e)| e.is_over()).map(|(id, _)| id.clone());
+        let oldest = state
+            .entries
+            .iter()
+            .find(|(_, e)| e.is_over())
+            .map(|(id, _)| id.clone());
         if let Some(id) = oldest {
             state.entries.remove(&id);
         }
     }
-    let ungraded: Vec<_> =
-        state.open.iter().filter(|id| state.entries.get(*id).is_some_and(|e| e.view.state == EntryState::Inconclusive)).cloned().collect();
+    let ungraded: Vec<_> = state
+        .open
+        .iter()
+        .filter(|id| {
+            state
+                .entries
+                .get(*id)
+                .is_some_and(|e| e.view.state == EntryState::Inconclusive)
+        })
+        .cloned()
+        .collect();
     if ungraded.len() > state.settings.entries_open_max / 2
         && let Some(id) = ungraded.first()
     {
@@ -219,13 +279,23 @@ fn evict_oldest(state: &mut State) {
 /// Releases the scopes of an entry. After a failed undo, the parent gets them, because its action
 /// is still unresolved [M12].
 fn release_scopes(state: &mut State, id: &EntryId) {
-    let Some(entry) = state.entries.get(id) else { return };
+    let Some(entry) = state.entries.get(id) else {
+        return;
+    };
     let (scopes, parent) = (entry.scopes(), entry.view.parent.clone());
-    let held: Vec<Scope> = scopes.into_iter().filter(|s| state.leases.is_held_by(s, id)).collect();
+    let held: Vec<Scope> = scopes
+        .into_iter()
+        .filter(|s| state.leases.is_held_by(s, id))
+        .collect();
     if held.is_empty() {
         return;
     }
-    let heir = parent.filter(|p| state.entries.get(p).is_some_and(|e| e.view.state.is_unresolved_claim()));
+    let heir = parent.filter(|p| {
+        state
+            .entries
+            .get(p)
+            .is_some_and(|e| e.view.state.is_unresolved_claim())
+    });
     for scope in &held {
         state.leases.release_if_held_by(scope, id);
     }
@@ -239,7 +309,8 @@ fn release_scopes(state: &mut State, id: &EntryId) {
     }
 }
 
-/// Updates a settled action when its undo changes state. The action stays settled, and pages an operator if the undo had no effect [M14].
+/// Updates a settled action when its undo changes state. The action stays settled, and pages an
+/// operator if the undo had no effect [M14].
 fn update_settled_parent(state: &mut State, id: &EntryId, child: &EntryId, at: EntryState) {
     use EntryState as S;
     let pages = match at {
@@ -250,19 +321,37 @@ fn update_settled_parent(state: &mut State, id: &EntryId, child: &EntryId, at: E
     if state.rule_level() < RuleLevel::FOURTH {
         return;
     }
-    let why = state.entries.get(child).and_then(|child| match &child.view.report {
-        Some(Report::CannotTell { why, .. }) => Some(why.clone()),
-        _ => child.view.why_not_done(),
-    });
-    let Some(entry) = state.entries.get_mut(id) else { return };
-    let reason = Violation::new(LimitRule::NotPossible, None, why.unwrap_or_else(|| format!("{child} ended without effect")));
-    (entry.view.paging, entry.view.violations) = (pages, if pages { vec![reason] } else { Vec::new() });
+    let why = state
+        .entries
+        .get(child)
+        .and_then(|child| match &child.view.report {
+            Some(Report::CannotTell { why, .. }) => Some(why.clone()),
+            _ => child.view.why_not_done(),
+        });
+    let Some(entry) = state.entries.get_mut(id) else {
+        return;
+    };
+    let reason = Violation::new(
+        LimitRule::NotPossible,
+        None,
+        why.unwrap_or_else(|| format!("{child} ended without effect")),
+    );
+    (entry.view.paging, entry.view.violations) =
+        (pages, if pages { vec![reason] } else { Vec::new() });
     record(state, id);
 }
 
 /// Returns when the state of an entry expires. A claim has an additional grace period, in which its
 /// actuator can still prove what happened.
-pub(crate) fn expires_at(state: &State, of: EntryState, deadline: Option<Timestamp>) -> Option<Timestamp> {
-    let grace_ms = if of == EntryState::Claimed { state.settings.report_grace_ms } else { 0 };
+pub(crate) fn expires_at(
+    state: &State,
+    of: EntryState,
+    deadline: Option<Timestamp>,
+) -> Option<Timestamp> {
+    let grace_ms = if of == EntryState::Claimed {
+        state.settings.report_grace_ms
+    } else {
+        0
+    };
     deadline.map(|at| at.plus_ms(grace_ms))
 }

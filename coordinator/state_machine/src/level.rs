@@ -22,10 +22,11 @@ impl RuleLevel {
     /// A person's denial is final for an incident, I13 holds, and observers can post changes
     /// instead of all facts.
     pub const SECOND: Self = Self(2);
-    /// A rollout costs as many pods as the workload's update strategy takes down, refusals name their setting, a permit can be withdrawn,
-    /// and a settled action can be undone.
+    /// A rollout costs as many pods as the workload's update strategy takes down, refusals name
+    /// their setting, a permit can be withdrawn, and a settled action can be undone.
     pub const THIRD: Self = Self(3);
-    /// A late regression that is not undone pages an operator. The undo of a settled action checks the budget again if it had to wait for its scope. Lifting a quarantine needs no budget.
+    /// A late regression that is not undone pages an operator. The undo of a settled action checks
+    /// the budget again if it had to wait for its scope. Lifting a quarantine needs no budget.
     pub const FOURTH: Self = Self(4);
     /// The newest level that this program knows.
     pub const NEWEST: Self = Self::FOURTH;
@@ -50,7 +51,11 @@ impl RuleLevel {
     /// # Errors
     /// Returns an error if the level belongs to a newer program.
     pub fn known(self) -> Result<(), UnknownLevel> {
-        if self > Self::NEWEST { Err(UnknownLevel(self)) } else { Ok(()) }
+        if self > Self::NEWEST {
+            Err(UnknownLevel(self))
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -63,7 +68,11 @@ impl Default for RuleLevel {
 /// Returns the counters of violations for a new state. Invariants of later levels are added when
 /// they are first counted, so that a state without violations keeps its serialised form.
 pub(crate) fn initial_counters() -> BTreeMap<Invariant, u64> {
-    Invariant::ALL.into_iter().filter(|invariant| *invariant <= Invariant::I12).map(|invariant| (invariant, 0)).collect()
+    Invariant::ALL
+        .into_iter()
+        .filter(|invariant| *invariant <= Invariant::I12)
+        .map(|invariant| (invariant, 0))
+        .collect()
 }
 
 /// The group uses a rule level that this program does not know.

@@ -21,14 +21,21 @@ impl State {
     /// Records the nodes of a membership entry that was applied.
     pub fn set_members(&mut self, nodes: BTreeMap<u64, String>) {
         // Also adds the previous nodes: logs of older versions did not record them here.
-        self.members.ever.extend(self.members.now.keys().chain(nodes.keys()));
+        self.members
+            .ever
+            .extend(self.members.now.keys().chain(nodes.keys()));
         self.members.now = nodes;
     }
 
     /// Returns the ids of former members.
     #[must_use]
     pub fn removed_members(&self) -> Vec<u64> {
-        self.members.ever.iter().filter(|id| !self.members.now.contains_key(id)).copied().collect()
+        self.members
+            .ever
+            .iter()
+            .filter(|id| !self.members.now.contains_key(id))
+            .copied()
+            .collect()
     }
 
     /// Returns the ids of all current and former members, in order.
@@ -52,7 +59,11 @@ pub(crate) fn change(state: &mut State, who: &Principal, change: &MemberChange) 
         return refused;
     }
     let at = state.now();
-    state.members.changes.push_back(MemberRecord { at, by: who.to_string(), change: change.clone() });
+    state.members.changes.push_back(MemberRecord {
+        at,
+        by: who.to_string(),
+        change: change.clone(),
+    });
     if state.members.changes.len() > CHANGES_KEPT {
         state.members.changes.pop_front();
     }
@@ -63,34 +74,54 @@ fn check_change(members: &Members, change: &MemberChange) -> Result<(), Reply> {
     let no = |why: String| Err(Reply::refused(LimitRule::NotAllowed, why));
     let is_member = |id: &u64| match members.now.contains_key(id) {
         true => Ok(()),
-        false if members.ever.contains(id) => no(format!("node {id} was removed; ids are never used twice")),
+        false if members.ever.contains(id) => {
+            no(format!("node {id} was removed; ids are never used twice"))
+        }
         false => no(format!("node {id} is no member")),
     };
     match change {
         MemberChange::Add { id, address } => match members.now.get(id) {
             Some(known) if known == address => Ok(()),
-            Some(known) => {
-                no(format!("node {id} is a member at {known}: to move it, change its address in the other nodes' configurations"))
-            }
-            None if members.ever.contains(id) => no(format!("node {id} was a member before; ids are never used twice: choose another")),
-            None if members.ever.len() >= MEMBER_IDS_MAX => {
-                Err(bounds::refuse("members", members.ever.len(), MEMBER_IDS_MAX, "ids were ever members"))
-            }
+            Some(known) => no(format!(
+                "node {id} is a member at {known}: to move it, change its address in the other \
+                 nodes' configurations"
+            )),
+            None if members.ever.contains(id) => no(format!(
+                "node {id} was a member before; ids are never used twice: choose another"
+            )),
+            None if members.ever.len() >= MEMBER_IDS_MAX => Err(bounds::refuse(
+                "members",
+                members.ever.len(),
+                MEMBER_IDS_MAX,
+                "ids were ever members",
+            )),
             None => Ok(()),
         },
         MemberChange::Promote { id } | MemberChange::Transfer { to: Some(id) } => is_member(id),
         MemberChange::Transfer { to: None } => Ok(()),
-        MemberChange::Remove { id } if !members.now.contains_key(id) && members.ever.contains(id) => Ok(()),
+        MemberChange::Remove { id }
+            if !members.now.contains_key(id) && members.ever.contains(id) =>
+        {
+            Ok(())
+        }
         MemberChange::Remove { id } => {
             is_member(id)?;
-            if members.now.len() == 1 { no(format!("node {id} is the only one")) } else { Ok(()) }
+            if members.now.len() == 1 {
+                no(format!("node {id} is the only one"))
+            } else {
+                Ok(())
+            }
         }
         MemberChange::Replace { old, new } => {
             is_member(new)?;
             if old == new {
                 return no(format!("node {old} cannot replace itself"));
             }
-            if members.ever.contains(old) { Ok(()) } else { no(format!("node {old} is no member")) }
+            if members.ever.contains(old) {
+                Ok(())
+            } else {
+                no(format!("node {old} is no member"))
+            }
         }
     }
 }

@@ -48,8 +48,13 @@ impl State {
     /// Returns the permission of a committed entry; `None` unless the entry is Permitted.
     #[must_use]
     pub fn permitted(&self, entry: &EntryId) -> Option<PermittedAction> {
-        let entry = self.entries.get(entry).filter(|e| e.view.state == EntryState::Permitted)?;
-        Some(PermittedAction { body: entry.permit.clone()? })
+        let entry = self
+            .entries
+            .get(entry)
+            .filter(|e| e.view.state == EntryState::Permitted)?;
+        Some(PermittedAction {
+            body: entry.permit.clone()?,
+        })
     }
 }
 
@@ -59,7 +64,12 @@ impl State {
 pub(crate) fn issue(state: &mut State, entry: &mut Entry, out_of_turn: bool) {
     let now = state.now();
     let terms = lease::entry_terms(state, out_of_turn);
-    let tokens = lease::grant(state, Holder::Entry(entry.id().clone()), &entry.scopes(), terms);
+    let tokens = lease::grant(
+        state,
+        Holder::Entry(entry.id().clone()),
+        &entry.scopes(),
+        terms,
+    );
     entry.view.tokens.clone_from(&tokens);
     entry.permit = Some(PermitBody {
         entry: entry.id().clone(),
@@ -91,28 +101,58 @@ pub fn sign_answer(state: &State, reply: &Reply, key: &SigningKey) -> Answer {
     match reply {
         Reply::Decided { entry, ruling } => {
             let decision = match ruling {
-                Ruling::Denied { violations } => Decision::Denied { violations: violations.clone() },
+                Ruling::Denied { violations } => Decision::Denied {
+                    violations: violations.clone(),
+                },
                 Ruling::Shadowed => Decision::Shadowed,
                 Ruling::AwaitingApproval => Decision::AwaitingApproval,
-                Ruling::Queued { position } => Decision::Queued { position: *position },
+                Ruling::Queued { position } => Decision::Queued {
+                    position: *position,
+                },
                 Ruling::Permitted => match issued(state, entry) {
-                    Some(permitted) => Decision::Permitted { permit: Box::new(permitted.sign(key)) },
+                    Some(permitted) => Decision::Permitted {
+                        permit: Box::new(permitted.sign(key)),
+                    },
                     None => {
-                        let why = format!("{entry} was permitted and is forgotten by now: the audit log knows how it ended");
-                        return Answer::Refused { violations: vec![Violation::new(LimitRule::NotAllowed, None, why)] };
+                        let why = format!(
+                            "{entry} was permitted and is forgotten by now: the audit log knows \
+                             how it ended"
+                        );
+                        return Answer::Refused {
+                            violations: vec![Violation::new(LimitRule::NotAllowed, None, why)],
+                        };
                     }
                 },
             };
-            Answer::Decided { entry: entry.clone(), decision }
+            Answer::Decided {
+                entry: entry.clone(),
+                decision,
+            }
         }
         Reply::Epoch { epoch } => Answer::Epoch { epoch: *epoch },
-        Reply::Claimed { claim } => Answer::Claimed { confirmation: ClaimConfirmation::sign(claim.clone(), key) },
-        Reply::Leased { tokens, expires_at, preempt_at } => {
-            Answer::Leased { tokens: tokens.clone(), expires_at: *expires_at, preempt_at: *preempt_at }
-        }
-        Reply::Waiting { position, lapses_at } => Answer::Waiting { position: *position, lapses_at: *lapses_at },
+        Reply::Claimed { claim } => Answer::Claimed {
+            confirmation: ClaimConfirmation::sign(claim.clone(), key),
+        },
+        Reply::Leased {
+            tokens,
+            expires_at,
+            preempt_at,
+        } => Answer::Leased {
+            tokens: tokens.clone(),
+            expires_at: *expires_at,
+            preempt_at: *preempt_at,
+        },
+        Reply::Waiting {
+            position,
+            lapses_at,
+        } => Answer::Waiting {
+            position: *position,
+            lapses_at: *lapses_at,
+        },
         Reply::Done => Answer::Done,
-        Reply::Refused { violations } => Answer::Refused { violations: violations.clone() },
+        Reply::Refused { violations } => Answer::Refused {
+            violations: violations.clone(),
+        },
     }
 }
 
@@ -120,7 +160,9 @@ pub fn sign_answer(state: &State, reply: &Reply, key: &SigningKey) -> Answer {
 /// and may have claimed the permit before the reply is signed. The agent still learns the decision,
 /// and a claimed permit cannot be used again.
 fn issued(state: &State, entry: &EntryId) -> Option<PermittedAction> {
-    Some(PermittedAction { body: state.entries.get(entry)?.permit.clone()? })
+    Some(PermittedAction {
+        body: state.entries.get(entry)?.permit.clone()?,
+    })
 }
 
 /// Returns the changes after `revision`. Each has its signed permit while the entry is Permitted.
@@ -130,10 +172,27 @@ pub fn watch_page(state: &State, revision: u64, max: usize, key: &SigningKey) ->
     let (changes, compacted) = state.changes_after(revision, max);
     // If changes are missing, the reader must load the whole ledger, and continues from the current
     // revision.
-    let reached = if compacted { state.revision() } else { changes.last().map_or(revision, |(r, _)| *r) };
+    let reached = if compacted {
+        state.revision()
+    } else {
+        changes.last().map_or(revision, |(r, _)| *r)
+    };
     let changes = changes.into_iter().map(|(revision, entry)| {
-        let permit = if entry.state == EntryState::Permitted { permit_for(state, &entry.id, key) } else { None };
-        LedgerChange { revision, entry, permit }
+        let permit = if entry.state == EntryState::Permitted {
+            permit_for(state, &entry.id, key)
+        } else {
+            None
+        };
+        LedgerChange {
+            revision,
+            entry,
+            permit,
+        }
     });
-    WatchPage { changes: changes.collect(), revision: reached, compacted, now: Some(state.now()) }
+    WatchPage {
+        changes: changes.collect(),
+        revision: reached,
+        compacted,
+        now: Some(state.now()),
+    }
 }

@@ -15,8 +15,13 @@ use picket_core::phase::{Phase, PhaseState, gate};
 
 /// Returns the phase that applies to this action: the agent's phase, or a cap if that is lower.
 pub(crate) fn effective(state: &State, entry: &Entry) -> Phase {
-    let caps = state.settings.caps.iter().filter(|cap| cap.covers(entry.agent(), entry.view.work.action()));
-    caps.map(|cap| cap.at_most).fold(state.phases.of(entry.agent()), Phase::min)
+    let caps = state
+        .settings
+        .caps
+        .iter()
+        .filter(|cap| cap.covers(entry.agent(), entry.view.work.action()));
+    caps.map(|cap| cap.at_most)
+        .fold(state.phases.of(entry.agent()), Phase::min)
 }
 
 /// Returns the violation for an action of an agent in Observe (I7).
@@ -27,10 +32,25 @@ pub(crate) fn observe_violation(entry: &Entry) -> Violation {
 
 /// Deletes the evidence of an agent and moves it to Observe, because the evidence was earned with
 /// another model, catalogue or calibration.
-pub(crate) fn restart_evidence(state: &mut State, who: &Principal, agent: AgentKind, why: &str) -> Reply {
-    demote(state, agent, Phase::Observe, &format!("{who}: evidence restarts: {why}"));
+pub(crate) fn restart_evidence(
+    state: &mut State,
+    who: &Principal,
+    agent: AgentKind,
+    why: &str,
+) -> Reply {
+    demote(
+        state,
+        agent,
+        Phase::Observe,
+        &format!("{who}: evidence restarts: {why}"),
+    );
     let known = state.phases.state_of(agent);
-    let fresh = PhaseState { phase: known.phase, since: known.since, because: known.because, ..PhaseState::default() };
+    let fresh = PhaseState {
+        phase: known.phase,
+        since: known.since,
+        because: known.because,
+        ..PhaseState::default()
+    };
     state.phases.by_agent.insert(agent, fresh);
     sample::clear_agent(state, agent);
     Reply::Done
@@ -48,8 +68,12 @@ pub(crate) fn demote(state: &mut State, agent: AgentKind, to: Phase, because: &s
     known.since = now;
     known.because = because.to_owned();
     known.by_fiat = false;
-    let pending =
-        state.open.iter().filter(|id| state.entries.get(*id).is_some_and(|e| e.agent() == agent && !e.is_undo() && e.is_before_claim()));
+    let pending = state.open.iter().filter(|id| {
+        state
+            .entries
+            .get(*id)
+            .is_some_and(|e| e.agent() == agent && !e.is_undo() && e.is_before_claim())
+    });
     let pending: Vec<EntryId> = pending.cloned().collect();
     for id in pending {
         let _ = ledger::step(state, &id, LedgerEvent::Cancel);
@@ -59,7 +83,14 @@ pub(crate) fn demote(state: &mut State, agent: AgentKind, to: Phase, because: &s
 /// Sets a phase at a person's request. Lowering is always allowed. Raising must be earned, one step
 /// at a time, and the person must have been shown the current stop epoch. Under the demonstration
 /// CA it need not be earned.
-pub(crate) fn set(state: &mut State, who: &Principal, agent: AgentKind, to: Phase, shown: u64, why: &str) -> Reply {
+pub(crate) fn set(
+    state: &mut State,
+    who: &Principal,
+    agent: AgentKind,
+    to: Phase,
+    shown: u64,
+    why: &str,
+) -> Reply {
     let now = state.now();
     let known = state.phases.state_of(agent);
     let because = format!("{who}: {why}");
@@ -68,10 +99,15 @@ pub(crate) fn set(state: &mut State, who: &Principal, agent: AgentKind, to: Phas
         return Reply::Done;
     }
     if let Err(violation) = authority::check_consent(state, shown) {
-        return Reply::Refused { violations: vec![violation] };
+        return Reply::Refused {
+            violations: vec![violation],
+        };
     }
     if state.stop.set {
-        return Reply::refused(LimitRule::Stopped, format!("STOP is set by {}: release it first", state.stop.by));
+        return Reply::refused(
+            LimitRule::Stopped,
+            format!("STOP is set by {}: release it first", state.stop.by),
+        );
     }
     let proven = state.phases.state_at(agent, now, state.settings.episode_ms);
     let mut missing = gate(&proven, &state.settings.gate).missing;
@@ -80,7 +116,10 @@ pub(crate) fn set(state: &mut State, who: &Principal, agent: AgentKind, to: Phas
     }
     let earned = missing.is_empty();
     if !earned && !state.settings.demonstration {
-        return Reply::refused(LimitRule::NotAllowed, format!("{agent} has not earned {to}: {}", missing.join("; ")));
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            format!("{agent} has not earned {to}: {}", missing.join("; ")),
+        );
     }
     let known = state.phases.by_agent.entry(agent).or_default();
     known.phase = to;
@@ -109,11 +148,23 @@ pub(crate) enum CountResult {
 /// Counts an episode, at most once a day, and lowers the agent's phase if its accuracy is certainly
 /// too low.
 pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> CountResult {
-    let Judgement { agent, episode, cause, diagnosed, stated, correct } = judgement;
+    let Judgement {
+        agent,
+        episode,
+        cause,
+        diagnosed,
+        stated,
+        correct,
+    } = judgement;
     let now = state.now();
     let key = format!("{agent}/{episode}");
     let episode_ms = state.settings.episode_ms;
-    if state.phases.episodes.get(&key).is_some_and(|at| now.since_ms(*at) < episode_ms) {
+    if state
+        .phases
+        .episodes
+        .get(&key)
+        .is_some_and(|at| now.since_ms(*at) < episode_ms)
+    {
         return CountResult::Already;
     }
     if state.phases.episodes.len() >= state.settings.episodes_max {
@@ -139,7 +190,12 @@ pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> Coun
     let reading = gate(known, &state.settings.gate);
     let (at, high) = (known.phase, reading.accuracy_high);
     if high < state.settings.gate.accuracy_threshold {
-        demote(state, agent, at.lower(), &format!("accuracy is at most {high:.3}"));
+        demote(
+            state,
+            agent,
+            at.lower(),
+            &format!("accuracy is at most {high:.3}"),
+        );
     }
     CountResult::Yes
 }
@@ -147,7 +203,11 @@ pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> Coun
 /// Counts a person's judgement of an incident.
 pub(crate) fn adjudicate(state: &mut State, judgement: &Adjudication) -> Reply {
     // Changes that people made themselves have judged this incident, and it counts only once.
-    if state.entries.values().any(|e| e.view.proposal.incident == judgement.incident && e.view.by_others.is_some()) {
+    if state
+        .entries
+        .values()
+        .any(|e| e.view.proposal.incident == judgement.incident && e.view.by_others.is_some())
+    {
         return Reply::Done;
     }
     let judged = Judgement {
@@ -165,17 +225,39 @@ pub(crate) fn adjudicate(state: &mut State, judgement: &Adjudication) -> Reply {
         }
         CountResult::Full => {
             let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
-            bounds::refuse("episodes_max", have, max, "episodes of the last day are remembered (adjudicate again later)")
+            bounds::refuse(
+                "episodes_max",
+                have,
+                max,
+                "episodes of the last day are remembered (adjudicate again later)",
+            )
         }
     }
 }
 
 /// Counts a regression against the agent. Recoveries that Picket observes itself earn nothing.
 pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
-    let Some(agent) = state.entries.get(id).filter(|e| !e.is_undo()).map(|e| e.agent()) else { return };
+    let Some(agent) = state
+        .entries
+        .get(id)
+        .filter(|e| !e.is_undo())
+        .map(|e| e.agent())
+    else {
+        return;
+    };
     // If the episode cannot be stored, it is not counted. The action pages a person, who judges it.
     let episode = format!("regressed/{id}");
-    let _ = count_episode(state, Judgement { agent, episode: &episode, cause: &episode, diagnosed: true, stated: None, correct: false });
+    let _ = count_episode(
+        state,
+        Judgement {
+            agent,
+            episode: &episode,
+            cause: &episode,
+            diagnosed: true,
+            stated: None,
+            correct: false,
+        },
+    );
 }
 
 /// Counts a violation that was reported, and moves the responsible agent to Observe.
@@ -193,7 +275,12 @@ pub(crate) fn violation_reported(
     for agent in responsible {
         let known = state.phases.by_agent.entry(agent).or_default();
         known.violations = known.violations.saturating_add(1);
-        demote(state, agent, Phase::Observe, &format!("{} broken, says {who}: {detail}", invariant.as_str()));
+        demote(
+            state,
+            agent,
+            Phase::Observe,
+            &format!("{} broken, says {who}: {detail}", invariant.as_str()),
+        );
     }
     Reply::Done
 }
@@ -207,7 +294,12 @@ pub(crate) fn demote_on_internal_violation(state: &mut State, before: u64) {
     for agent in AgentKind::ALL {
         let known = state.phases.by_agent.entry(agent).or_default();
         known.violations = known.violations.saturating_add(1);
-        demote(state, agent, Phase::Observe, "the coordinator found an invariant broken");
+        demote(
+            state,
+            agent,
+            Phase::Observe,
+            "the coordinator found an invariant broken",
+        );
     }
 }
 
@@ -216,7 +308,14 @@ pub(crate) fn expire_unjudged(state: &mut State) {
     let now = state.now();
     while let Some(due) = state.phases.sample.0.pop_front_if(|due| due.by <= now) {
         let episode = format!("unanswered/{}", due.incident);
-        let judged = Judgement { agent: due.agent, episode: &episode, cause: &due.cause, diagnosed: true, stated: None, correct: false };
+        let judged = Judgement {
+            agent: due.agent,
+            episode: &episode,
+            cause: &due.cause,
+            diagnosed: true,
+            stated: None,
+            correct: false,
+        };
         let _ = count_episode(state, judged);
     }
 }

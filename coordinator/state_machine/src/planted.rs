@@ -13,7 +13,13 @@ pub use on::plant;
 use picket_core::ledger::{EntryState, LedgerEvent, next};
 
 /// The faults that can be injected.
-#[cfg_attr(not(feature = "planted-faults"), allow(dead_code, reason = "some are asked about only where they can be planted"))]
+#[cfg_attr(
+    not(feature = "planted-faults"),
+    allow(
+        dead_code,
+        reason = "some are asked about only where they can be planted"
+    )
+)]
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// Tokens come from a counter of the local node, which snapshots do not contain.
@@ -109,7 +115,9 @@ pub(crate) fn unchecked(event: LedgerEvent) -> Option<EntryState> {
     if !is_planted(Fault::TransitionUnchecked) {
         return None;
     }
-    EntryState::ALL.into_iter().find_map(|from| next(from, event).ok())
+    EntryState::ALL
+        .into_iter()
+        .find_map(|from| next(from, event).ok())
 }
 
 #[cfg(not(feature = "planted-faults"))]

@@ -15,14 +15,33 @@ impl State {
     /// Returns the version of the policy in force, and the agent's rules in it.
     #[must_use]
     pub fn rules(&self, agent: AgentKind) -> (u64, Option<&str>) {
-        (self.policy_version, self.settings.rules.get(&agent).map(String::as_str))
+        (
+            self.policy_version,
+            self.settings.rules.get(&agent).map(String::as_str),
+        )
     }
 
     /// Returns the policy in force.
     #[must_use]
     pub fn policy(&self) -> Policy {
-        let Settings { limits, approval_severities, two_person_severities, caps, freezes, rules, .. } = self.settings.clone();
-        Policy { version: self.policy_version, limits, approval_severities, two_person_severities, caps, freezes, rules }
+        let Settings {
+            limits,
+            approval_severities,
+            two_person_severities,
+            caps,
+            freezes,
+            rules,
+            ..
+        } = self.settings.clone();
+        Policy {
+            version: self.policy_version,
+            limits,
+            approval_severities,
+            two_person_severities,
+            caps,
+            freezes,
+            rules,
+        }
     }
 }
 
@@ -31,7 +50,10 @@ impl State {
 /// have changed. The agent can then propose again.
 pub(crate) fn set(state: &mut State, policy: &Policy) -> Reply {
     if policy.version != state.policy_version + 1 {
-        let why = format!("version {} does not follow the present one ({}): look again", policy.version, state.policy_version);
+        let why = format!(
+            "version {} does not follow the present one ({}): look again",
+            policy.version, state.policy_version
+        );
         return Reply::refused(LimitRule::NotAllowed, why);
     }
     let settings = Settings {
@@ -48,9 +70,14 @@ pub(crate) fn set(state: &mut State, policy: &Policy) -> Reply {
     }
     let before = std::mem::replace(&mut state.settings, settings);
     state.policy_version = policy.version;
-    let pending = state.open.iter().filter_map(|id| state.entries.get(id)).filter(|e| e.is_before_claim() && !e.is_undo());
+    let pending = state
+        .open
+        .iter()
+        .filter_map(|id| state.entries.get(id))
+        .filter(|e| e.is_before_claim() && !e.is_undo());
     let other_rules = |agent| before.rules.get(&agent) != policy.rules.get(&agent);
-    let barred = pending.filter(|e| phase::effective(state, e) == Phase::Observe || other_rules(e.agent()));
+    let barred =
+        pending.filter(|e| phase::effective(state, e) == Phase::Observe || other_rules(e.agent()));
     let barred: Vec<EntryId> = barred.map(|e| e.id().clone()).collect();
     for id in barred {
         let _ = ledger::step(state, &id, LedgerEvent::Cancel);

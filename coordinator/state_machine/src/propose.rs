@@ -3,7 +3,9 @@
 use crate::entry::{Entry, new_entry};
 use crate::reply::{Reply, Ruling};
 use crate::state::State;
-use crate::{admission, bounds, denials, guard, history_limits, ledger, permitted, phase, queue, sample};
+use crate::{
+    admission, bounds, denials, guard, history_limits, ledger, permitted, phase, queue, sample,
+};
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
@@ -15,49 +17,99 @@ use picket_core::rules::{RuleQuestion, Ruled};
 /// state.
 #[must_use]
 pub fn rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
-    let mut entry = new_entry(EntryId::from("asked"), Work::Do { action: proposal.action.clone() }, proposal.clone());
+    let mut entry = new_entry(
+        EntryId::from("asked"),
+        Work::Do {
+            action: proposal.action.clone(),
+        },
+        proposal.clone(),
+    );
     entry.view.severity = admission::severity_now(state, &entry);
     let cost_pods = admission::cost_now(state, &entry);
-    let facts = state.clusters.get(entry.cluster()).and_then(|book| book.facts.as_ref());
+    let facts = state
+        .clusters
+        .get(entry.cluster())
+        .and_then(|book| book.facts.as_ref());
     let facts = facts.and_then(|facts| facts.services.get(&proposal.action.service));
-    RuleQuestion::about(proposal, entry.view.severity, phase::effective(state, &entry), cost_pods, facts, state.now())
+    RuleQuestion::about(
+        proposal,
+        entry.view.severity,
+        phase::effective(state, &entry),
+        cost_pods,
+        facts,
+        state.now(),
+    )
 }
 
 /// Returns the reason if the user's rules refuse the proposal. A proposal that was not evaluated
 /// against the current rules is refused too.
-fn check_user_rules(state: &State, proposal: &Proposal, ruled: Option<&Ruled>) -> Option<Violation> {
+fn check_user_rules(
+    state: &State,
+    proposal: &Proposal,
+    ruled: Option<&Ruled>,
+) -> Option<Violation> {
     if !state.settings.rules.contains_key(&proposal.agent) {
         return None;
     }
     match ruled {
-        Some(ruled) if ruled.policy_version != state.policy_version => {
-            Some(Violation::new(LimitRule::StaleEvidence, None, "the rules changed while this was proposed: propose it again"))
-        }
-        Some(Ruled { answer: Some(answer), .. }) => answer.violation(),
-        _ => Some(Violation::new(LimitRule::UserPolicy, None, "nobody has held this against the user's rules")),
+        Some(ruled) if ruled.policy_version != state.policy_version => Some(Violation::new(
+            LimitRule::StaleEvidence,
+            None,
+            "the rules changed while this was proposed: propose it again",
+        )),
+        Some(Ruled {
+            answer: Some(answer),
+            ..
+        }) => answer.violation(),
+        _ => Some(Violation::new(
+            LimitRule::UserPolicy,
+            None,
+            "nobody has held this against the user's rules",
+        )),
     }
 }
 
 /// Decides on a proposal and records it. The checks follow the order of the table in
 /// docs/protocol.md.
 pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Ruled>) -> Reply {
-    let same = state.entries.values().rev().find(|e| e.agent() == proposal.agent && e.view.proposal.id == proposal.id && !e.is_undo());
+    let same =
+        state.entries.values().rev().find(|e| {
+            e.agent() == proposal.agent && e.view.proposal.id == proposal.id && !e.is_undo()
+        });
     if let Some(entry) = same {
         // The proposal was recorded before, under another request id.
         return decision_reply(state, &entry.id().clone());
     }
     sample::select(state, proposal);
     let id = state.next_entry_id();
-    let mut entry = new_entry(id, Work::Do { action: proposal.action.clone() }, proposal.clone());
+    let mut entry = new_entry(
+        id,
+        Work::Do {
+            action: proposal.action.clone(),
+        },
+        proposal.clone(),
+    );
     entry.view.severity = admission::severity_now(state, &entry);
     entry.view.cost_pods = admission::cost_now(state, &entry);
-    let mut broken = if state.stop.set { Vec::new() } else { admission::broken_limits(state, &entry) };
+    let mut broken = if state.stop.set {
+        Vec::new()
+    } else {
+        admission::broken_limits(state, &entry)
+    };
     broken.extend(check_user_rules(state, proposal, rules));
     entry.view.asked = rules.map(|ruled| Box::new(ruled.question.clone()));
     broken.extend(capacity(state));
     broken.extend(check_duplicate(state, &entry));
-    broken.extend(denials::check_and_refresh(state, &proposal.incident, &proposal.action));
-    let phase = if proposal.replay { Phase::Observe } else { phase::effective(state, &entry) };
+    broken.extend(denials::check_and_refresh(
+        state,
+        &proposal.incident,
+        &proposal.action,
+    ));
+    let phase = if proposal.replay {
+        Phase::Observe
+    } else {
+        phase::effective(state, &entry)
+    };
     entry.view.state = if !broken.is_empty() {
         entry.view.violations = broken;
         EntryState::Denied
@@ -66,7 +118,10 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     } else if admission::needs_approval(state, &entry) {
         // These violations do not refuse the action. They tell the person why an approval is
         // needed.
-        entry.view.violations.extend(history_limits::oscillates(state, &entry));
+        entry
+            .view
+            .violations
+            .extend(history_limits::oscillates(state, &entry));
         guard::explain(state, &mut entry);
         EntryState::AwaitingApproval
     } else if queue::can_start(state, &entry) {
@@ -97,23 +152,42 @@ fn check_duplicate(state: &State, entry: &Entry) -> Option<Violation> {
         .filter(|e| e.view.state != EntryState::Inconclusive && e.agent() == entry.agent())
         .find(|e| e.view.work.action().service == *service)?;
     let (id, at) = (other.id(), other.view.state);
-    Some(Violation::new(LimitRule::TargetBusy, None, format!("{id} of the same agent on {service} is still open ({at:?})")))
+    Some(Violation::new(
+        LimitRule::TargetBusy,
+        None,
+        format!("{id} of the same agent on {service} is still open ({at:?})"),
+    ))
 }
 
 /// Returns the current decision on an entry, as the answer to its proposal.
 pub(crate) fn decision_reply(state: &State, id: &EntryId) -> Reply {
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![crate::authority::unknown_entry(id)] };
+        return Reply::Refused {
+            violations: vec![crate::authority::unknown_entry(id)],
+        };
     };
-    let over = |why: &str| Ruling::Denied { violations: vec![Violation::new(LimitRule::NotAllowed, None, format!("{id} {why}"))] };
+    let over = |why: &str| Ruling::Denied {
+        violations: vec![Violation::new(
+            LimitRule::NotAllowed,
+            None,
+            format!("{id} {why}"),
+        )],
+    };
     let ruling = match entry.view.state {
-        EntryState::Denied => Ruling::Denied { violations: entry.view.violations.clone() },
+        EntryState::Denied => Ruling::Denied {
+            violations: entry.view.violations.clone(),
+        },
         EntryState::Shadowed => Ruling::Shadowed,
         EntryState::AwaitingApproval | EntryState::Approved => Ruling::AwaitingApproval,
-        EntryState::Queued => Ruling::Queued { position: queue::position(state, id) },
+        EntryState::Queued => Ruling::Queued {
+            position: queue::position(state, id),
+        },
         EntryState::Expired => over("has expired"),
         EntryState::Cancelled => over("was cancelled"),
         _ => Ruling::Permitted,
     };
-    Reply::Decided { entry: id.clone(), ruling }
+    Reply::Decided {
+        entry: id.clone(),
+        ruling,
+    }
 }

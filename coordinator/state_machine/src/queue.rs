@@ -54,7 +54,9 @@ const fn preempts(waiter: u8, holder: u8) -> bool {
 
 /// Adds an entry to the queue, behind the waiters of the same priority.
 pub(crate) fn enqueue(state: &mut State, id: &EntryId) {
-    let Some(entry) = state.entries.get(id) else { return };
+    let Some(entry) = state.entries.get(id) else {
+        return;
+    };
     let waiter = Waiter {
         asker: WaiterId::Entry(id.clone()),
         scopes: entry.scopes(),
@@ -77,7 +79,8 @@ pub(crate) fn position(state: &State, id: &EntryId) -> u32 {
 pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
     let scopes = entry.scopes();
     let asker = WaiterId::Entry(entry.id().clone());
-    let first = state.waiting.is_first_asker(&asker) || (state.waiting.find(&asker).is_none() && !state.waiting.wants_any(&scopes));
+    let first = state.waiting.is_first_asker(&asker)
+        || (state.waiting.find(&asker).is_none() && !state.waiting.wants_any(&scopes));
     if !first || !state.leases.all_free(&scopes) {
         return false;
     }
@@ -86,18 +89,26 @@ pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
         return undo_budget::lacks_budget(state, entry).is_none();
     }
     let cluster = entry.cluster();
-    facts::are_fresh(state, cluster) && facts::read_after_release(state, cluster) && !target_is_busy(state, entry)
+    facts::are_fresh(state, cluster)
+        && facts::read_after_release(state, cluster)
+        && !target_is_busy(state, entry)
 }
 
 /// Returns true if another action on the same target is in progress, under observation, or not
 /// fenced (docs/protocol.md, "Succession").
 fn target_is_busy(state: &State, entry: &Entry) -> bool {
     let service = &entry.view.work.action().service;
-    state.open.iter().filter_map(|id| state.entries.get(id)).any(|e| {
-        e.id() != entry.id()
-            && e.view.work.action().service == *service
-            && (e.view.state.is_unresolved_claim() || e.view.state == EntryState::Observing || e.waits_for_fence())
-    })
+    state
+        .open
+        .iter()
+        .filter_map(|id| state.entries.get(id))
+        .any(|e| {
+            e.id() != entry.id()
+                && e.view.work.action().service == *service
+                && (e.view.state.is_unresolved_claim()
+                    || e.view.state == EntryState::Observing
+                    || e.waits_for_fence())
+        })
 }
 
 /// Grants free scopes to waiters, and preempts holders for waiters with precedence. Runs after
@@ -110,7 +121,13 @@ pub(crate) fn grant_free_scopes(state: &mut State) {
     withdraw_notices(state);
     let mut look: BTreeSet<Scope> = state.waiting.scopes_of_entries().collect();
     for id in state.leases.under_notice() {
-        look.extend(state.leases.get(id).into_iter().flat_map(|l| l.scopes.iter().map(|(s, _)| s.clone())));
+        look.extend(
+            state
+                .leases
+                .get(id)
+                .into_iter()
+                .flat_map(|l| l.scopes.iter().map(|(s, _)| s.clone())),
+        );
     }
     let mut heads = BTreeSet::new();
     loop {
@@ -120,7 +137,9 @@ pub(crate) fn grant_free_scopes(state: &mut State) {
         look.append(&mut state.waiting.take_changed_scopes());
         heads.extend(look.iter().filter_map(|scope| state.waiting.head(scope)));
         look.clear();
-        let Some(first) = heads.pop_first() else { return };
+        let Some(first) = heads.pop_first() else {
+            return;
+        };
         serve(state, first);
     }
 }
@@ -128,10 +147,17 @@ pub(crate) fn grant_free_scopes(state: &mut State) {
 /// Withdraws notices whose waiter is gone. The next waiter causes its own notice.
 fn withdraw_notices(state: &mut State) {
     for id in state.leases.under_notice() {
-        let Some(lease) = state.leases.get(id) else { continue };
+        let Some(lease) = state.leases.get(id) else {
+            continue;
+        };
         let holds = holders_priority(state, lease);
-        let heads = lease.scopes.iter().filter_map(|(scope, _)| state.waiting.head(scope)).filter_map(|rank| state.waiting.get(rank));
-        let still = holds.is_some_and(|holds| heads.into_iter().any(|w| preempts(w.priority, holds)));
+        let heads = lease
+            .scopes
+            .iter()
+            .filter_map(|(scope, _)| state.waiting.head(scope))
+            .filter_map(|rank| state.waiting.get(rank));
+        let still =
+            holds.is_some_and(|holds| heads.into_iter().any(|w| preempts(w.priority, holds)));
         if !still {
             state.leases.set_notice(id, None);
         }
@@ -141,20 +167,34 @@ fn withdraw_notices(state: &mut State) {
 /// Returns the priority that a waiter must beat. `None` if the holder cannot be preempted: its
 /// action is claimed, or it is protected for a while after a long wait.
 fn holders_priority(state: &State, lease: &Lease) -> Option<u8> {
-    if lease.terms.protected_until.is_some_and(|until| until > state.now()) {
+    if lease
+        .terms
+        .protected_until
+        .is_some_and(|until| until > state.now())
+    {
         return None;
     }
     match &lease.holder {
         Holder::Principal(_) => Some(lease.terms.priority),
         Holder::Entry(id) => {
-            let entry = state.entries.get(id).filter(|e| e.view.state == EntryState::Permitted)?;
+            let entry = state
+                .entries
+                .get(id)
+                .filter(|e| e.view.state == EntryState::Permitted)?;
             Some(priority(&state.settings, entry))
         }
     }
 }
 
 fn serve(state: &mut State, rank: Rank) {
-    let Some(waiter) = state.waiting.get(rank).filter(|_| state.waiting.is_first(rank)).cloned() else { return };
+    let Some(waiter) = state
+        .waiting
+        .get(rank)
+        .filter(|_| state.waiting.is_first(rank))
+        .cloned()
+    else {
+        return;
+    };
     if !state.leases.all_free(&waiter.scopes) {
         give_notice(state, &waiter);
         return;
@@ -174,16 +214,24 @@ fn serve(state: &mut State, rank: Rank) {
 /// the waiter.
 fn give_notice(state: &mut State, waiter: &Waiter) {
     let now = state.now();
-    let in_the_way: BTreeSet<LeaseId> = waiter.scopes.iter().filter_map(|s| state.leases.id_at(s)).collect();
+    let in_the_way: BTreeSet<LeaseId> = waiter
+        .scopes
+        .iter()
+        .filter_map(|s| state.leases.id_at(s))
+        .collect();
     let all = in_the_way.iter().all(|id| {
         let lease = state.leases.get(*id);
-        lease.and_then(|l| holders_priority(state, l)).is_some_and(|holds| preempts(waiter.priority, holds))
+        lease
+            .and_then(|l| holders_priority(state, l))
+            .is_some_and(|holds| preempts(waiter.priority, holds))
     });
     if !all {
         return;
     }
     for id in in_the_way {
-        let Some(lease) = state.leases.get(id) else { continue };
+        let Some(lease) = state.leases.get(id) else {
+            continue;
+        };
         match lease.preempt_at {
             None => {
                 let at = notice_until(state, lease, now);
@@ -203,7 +251,10 @@ fn notice_until(state: &State, lease: &Lease, now: Timestamp) -> Timestamp {
     match lease.holder {
         Holder::Entry(_) => now.plus_ms(s.preempt_grace_ms),
         Holder::Principal(_) => {
-            let grace_ms = (lease.terms.ttl_ms / 2).clamp(s.preempt_grace_ms, s.preempt_grace_max_ms.max(s.preempt_grace_ms));
+            let grace_ms = (lease.terms.ttl_ms / 2).clamp(
+                s.preempt_grace_ms,
+                s.preempt_grace_max_ms.max(s.preempt_grace_ms),
+            );
             now.plus_ms(grace_ms).min(lease.terms.expires_at)
         }
     }
@@ -222,7 +273,9 @@ fn preempt(state: &mut State, id: LeaseId) {
 /// Permits a queued entry whose scopes are free, after checking all limits again.
 fn grant(state: &mut State, id: &EntryId, starved: bool) {
     state.waiting.leave(&WaiterId::Entry(id.clone()));
-    let Some(mut entry) = state.entries.get(id).cloned() else { return };
+    let Some(mut entry) = state.entries.get(id).cloned() else {
+        return;
+    };
     let severity = admission::severity_now(state, &entry);
     let cost = admission::cost_now(state, &entry);
     entry.view.severity = severity;
@@ -253,15 +306,25 @@ fn grant(state: &mut State, id: &EntryId, starved: bool) {
 /// repeats the request. Until then the lease lasts only as long as the place in the queue would
 /// have, so a client that has died does not delay the others any longer.
 fn offer(state: &mut State, waiter: &Waiter) {
-    let (WaiterId::Request { principal, request }, Some(place)) = (&waiter.asker, waiter.place) else { return };
+    let (WaiterId::Request { principal, request }, Some(place)) = (&waiter.asker, waiter.place)
+    else {
+        return;
+    };
     state.waiting.leave(&waiter.asker);
     let first_ttl_ms = place.ttl_ms.min(state.settings.lease_ttl_ms);
     let terms = LeaseTerms {
         expires_at: place.lapses_at,
         ttl_ms: place.ttl_ms,
         priority: waiter.priority,
-        protected_until: waiter.starved.then(|| place.lapses_at.plus_ms(first_ttl_ms)),
+        protected_until: waiter
+            .starved
+            .then(|| place.lapses_at.plus_ms(first_ttl_ms)),
         offered: Some(request.clone()),
     };
-    lease::grant(state, Holder::Principal(principal.clone()), &waiter.scopes, terms);
+    lease::grant(
+        state,
+        Holder::Principal(principal.clone()),
+        &waiter.scopes,
+        terms,
+    );
 }

@@ -86,7 +86,9 @@ impl Reply {
     }
 
     pub(crate) fn refused(rule: LimitRule, reason: impl Into<String>) -> Self {
-        Self::Refused { violations: vec![Violation::new(rule, None, reason)] }
+        Self::Refused {
+            violations: vec![Violation::new(rule, None, reason)],
+        }
     }
 }
 

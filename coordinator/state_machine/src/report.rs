@@ -14,15 +14,27 @@ use picket_core::outcome::Report;
 /// Processes a report. It counts only while the entry is Claimed, and only from the current
 /// actuator [M13]. A late report changes no state, but it can confirm that no write of the claim
 /// can land any more. All other reports are only written to the audit log.
-pub(crate) fn report(state: &mut State, id: &EntryId, actuator_epoch: u64, report: &Report) -> Reply {
+pub(crate) fn report(
+    state: &mut State,
+    id: &EntryId,
+    actuator_epoch: u64,
+    report: &Report,
+) -> Reply {
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
+        return Reply::Refused {
+            violations: vec![authority::unknown_entry(id)],
+        };
     };
-    let current = state.clusters.get(entry.cluster()).map_or(0, |b| b.actuator_epoch);
+    let current = state
+        .clusters
+        .get(entry.cluster())
+        .map_or(0, |b| b.actuator_epoch);
     if current == 0 || actuator_epoch != current {
         return Reply::refused(
             LimitRule::NotAllowed,
-            format!("actuator epoch {actuator_epoch} is not the current one ({current}): only audited"),
+            format!(
+                "actuator epoch {actuator_epoch} is not the current one ({current}): only audited"
+            ),
         );
     }
     if entry.view.report.as_ref() == Some(report) {
@@ -30,20 +42,33 @@ pub(crate) fn report(state: &mut State, id: &EntryId, actuator_epoch: u64, repor
     }
     if entry.view.state != EntryState::Claimed && !is_planted(Fault::TransitionUnchecked) {
         if !entry.waits_for_fence() || !report.is_fenced() {
-            return Reply::refused(LimitRule::NotAllowed, format!("{id} is {:?}: a late report is only audited", entry.view.state));
+            return Reply::refused(
+                LimitRule::NotAllowed,
+                format!(
+                    "{id} is {:?}: a late report is only audited",
+                    entry.view.state
+                ),
+            );
         }
         ledger::confirm_fence(state, id);
         return Reply::Done;
     }
     let keep = report.clone();
     let done = match report {
-        Report::Applied { .. } => ledger::step_with(state, id, LedgerEvent::Applied, |e| store_report(e, keep)),
-        Report::NoEffect { .. } => ledger::step_with(state, id, LedgerEvent::ProvenAbsent, |e| store_report(e, keep)),
+        Report::Applied { .. } => {
+            ledger::step_with(state, id, LedgerEvent::Applied, |e| store_report(e, keep))
+        }
+        Report::NoEffect { .. } => ledger::step_with(state, id, LedgerEvent::ProvenAbsent, |e| {
+            store_report(e, keep)
+        }),
         Report::CannotTell { .. } => {
             if let Some(entry) = state.entries.get_mut(id) {
                 store_report(entry, keep);
             }
-            let undoable = state.entries.get(id).is_some_and(|e| e.undoable().is_some());
+            let undoable = state
+                .entries
+                .get(id)
+                .is_some_and(|e| e.undoable().is_some());
             if undoable && undo::check_can_begin(state, id).is_ok() {
                 undo::begin(state, id, LedgerEvent::PartlyLanded)
             } else {
@@ -51,7 +76,10 @@ pub(crate) fn report(state: &mut State, id: &EntryId, actuator_epoch: u64, repor
             }
         }
     };
-    done.map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| Reply::Done)
+    done.map_or_else(
+        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
+        |_| Reply::Done,
+    )
 }
 
 fn store_report(entry: &mut Entry, report: Report) {

@@ -46,7 +46,10 @@ pub struct RestoreOrder {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
     /// Tokens would not increase.
-    #[error("restore epoch {wanted} must be above the backup's ({backup}) and at most {RESTORE_EPOCH_MAX}")]
+    #[error(
+        "restore epoch {wanted} must be above the backup's ({backup}) and at most \
+         {RESTORE_EPOCH_MAX}"
+    )]
     Epoch {
         /// The requested epoch.
         wanted: u64,
@@ -66,7 +69,10 @@ impl State {
     pub fn restore(mut self, order: &RestoreOrder) -> Result<Self, RestoreError> {
         let backup = self.tokens.restore_epoch();
         if order.restore_epoch <= backup || order.restore_epoch > RESTORE_EPOCH_MAX {
-            return Err(RestoreError::Epoch { wanted: order.restore_epoch, backup });
+            return Err(RestoreError::Epoch {
+                wanted: order.restore_epoch,
+                backup,
+            });
         }
         if !matches!(order.by, Principal::Human(_)) {
             return Err(RestoreError::NotAPerson(order.by.clone()));
@@ -81,10 +87,28 @@ impl State {
         state.dedupe = Dedupe::default();
         state.waiting.dismiss_requests();
         let now = state.now();
-        let wait_ms = state.settings.limits.cooldown_ms.saturating_add(state.settings.act_deadline_ms);
-        let cooled = state.cooldowns.values().flat_map(|kinds| kinds.values()).max().copied().unwrap_or(now);
-        let ready_at = now.plus_ms(wait_ms).max(cooled.plus_ms(state.settings.act_deadline_ms));
-        state.restore = Some(Restore { by: order.by.to_string(), since: now, ready_at, unknown: Vec::new(), unknown_total: 0 });
+        let wait_ms = state
+            .settings
+            .limits
+            .cooldown_ms
+            .saturating_add(state.settings.act_deadline_ms);
+        let cooled = state
+            .cooldowns
+            .values()
+            .flat_map(|kinds| kinds.values())
+            .max()
+            .copied()
+            .unwrap_or(now);
+        let ready_at = now
+            .plus_ms(wait_ms)
+            .max(cooled.plus_ms(state.settings.act_deadline_ms));
+        state.restore = Some(Restore {
+            by: order.by.to_string(),
+            since: now,
+            ready_at,
+            unknown: Vec::new(),
+            unknown_total: 0,
+        });
         for book in state.clusters.values_mut() {
             book.observer_epoch = 0;
             book.actuator_epoch = 0;
@@ -96,13 +120,18 @@ impl State {
             }
         }
         if !is_planted(Fault::OldPermitAfterRestore) {
-            state.stop.epoch = state.stop.epoch.max(FencingToken::new(order.restore_epoch, 0).0);
+            state.stop.epoch = state
+                .stop
+                .epoch
+                .max(FencingToken::new(order.restore_epoch, 0).0);
             stop::stop(state, &order.by, false);
         }
         lease::reissue(state);
         let open: Vec<EntryId> = state.open.iter().cloned().collect();
         for id in &open {
-            let Some(entry) = state.entries.get_mut(id) else { continue };
+            let Some(entry) = state.entries.get_mut(id) else {
+                continue;
+            };
             entry.approval = None;
             if entry.view.state == EntryState::Claimed {
                 // The journal shows how the action ended, or a person waives the journal. Time
@@ -117,22 +146,42 @@ impl State {
 
 /// Processes a page of an actuator's journal. It contains reports on open entries, and actions that
 /// this ledger does not know, which are shown to the person who releases the restore.
-pub(crate) fn upload(state: &mut State, who: &Principal, actuator_epoch: u64, acts: &[JournaledAct], last: bool) -> Reply {
+pub(crate) fn upload(
+    state: &mut State,
+    who: &Principal,
+    actuator_epoch: u64,
+    acts: &[JournaledAct],
+    last: bool,
+) -> Reply {
     let Principal::Actuator(cluster) = who else {
         return Reply::refused(LimitRule::NotAllowed, format!("{who} keeps no journal"));
     };
     if state.restore.is_none() {
-        return Reply::refused(LimitRule::NotAllowed, "no restore waits for journals: report the claim instead");
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            "no restore waits for journals: report the claim instead",
+        );
     }
-    if state.clusters.get(cluster).is_none_or(|b| b.actuator_epoch != actuator_epoch || actuator_epoch == 0) {
-        return Reply::refused(LimitRule::NotAllowed, format!("actuator epoch {actuator_epoch} of {cluster} is not the current one"));
+    if state
+        .clusters
+        .get(cluster)
+        .is_none_or(|b| b.actuator_epoch != actuator_epoch || actuator_epoch == 0)
+    {
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            format!("actuator epoch {actuator_epoch} of {cluster} is not the current one"),
+        );
     }
     for act in acts {
         let id = &act.claim.entry;
-        let known = state.entries.get(id).filter(|e| e.cluster() == cluster && e.view.digest == act.claim.digest && e.was_claimed());
+        let known = state.entries.get(id).filter(|e| {
+            e.cluster() == cluster && e.view.digest == act.claim.digest && e.was_claimed()
+        });
         match (known.map(|e| e.view.state), &act.report) {
             // A late report is passed on too, because it may confirm the fence.
-            (Some(_), Some(journaled)) => drop(report::report(state, id, actuator_epoch, journaled)),
+            (Some(_), Some(journaled)) => {
+                drop(report::report(state, id, actuator_epoch, journaled))
+            }
             // The actuator is still finding out what happened.
             (Some(EntryState::Claimed), None) => {
                 let until = state.now().plus_ms(state.settings.act_deadline_ms);
@@ -156,16 +205,30 @@ pub(crate) fn upload(state: &mut State, who: &Principal, actuator_epoch: u64, ac
 
 /// Adds an action of the lost group that this ledger does not know as claimed. Its result is
 /// unknown, so a person must decide.
-fn import_unknown_claim(state: &mut State, cluster: &ClusterName, act: &JournaledAct) -> Result<(), Reply> {
+fn import_unknown_claim(
+    state: &mut State,
+    cluster: &ClusterName,
+    act: &JournaledAct,
+) -> Result<(), Reply> {
     let id = &act.claim.entry;
     if act.work.action().service.cluster != *cluster {
-        return Err(Reply::refused(LimitRule::Malformed, format!("{id} is not an act on {cluster}")));
+        return Err(Reply::refused(
+            LimitRule::Malformed,
+            format!("{id} is not an act on {cluster}"),
+        ));
     }
     // If another claimed action has this id, the journal proves nothing about that one.
-    if !state.entries.get(id).is_some_and(Entry::was_claimed) && !is_planted(Fault::JournalOnlyListed) {
+    if !state.entries.get(id).is_some_and(Entry::was_claimed)
+        && !is_planted(Fault::JournalOnlyListed)
+    {
         let (open, max) = (state.open.len(), state.settings.entries_open_max);
         if open >= max {
-            return Err(bounds::refuse("entries_open_max", open, max, "entries are open (resolve some, then the journal is read on)"));
+            return Err(bounds::refuse(
+                "entries_open_max",
+                open,
+                max,
+                "entries are open (resolve some, then the journal is read on)",
+            ));
         }
         let mut entry = new_entry(id.clone(), act.work.clone(), (*act.proposal).clone());
         entry.view.state = EntryState::Indeterminate;
@@ -187,7 +250,9 @@ fn import_unknown_claim(state: &mut State, cluster: &ClusterName, act: &Journale
 }
 
 fn record_unknown_action(state: &mut State, id: &EntryId) {
-    let Some(restore) = &mut state.restore else { return };
+    let Some(restore) = &mut state.restore else {
+        return;
+    };
     if restore.unknown.contains(id) {
         return;
     }
@@ -206,13 +271,20 @@ fn settle_journal(state: &mut State, cluster: &ClusterName) {
         .open
         .iter()
         .filter_map(|id| state.entries.get(id))
-        .filter(|e| e.cluster() == cluster && e.view.state == EntryState::Claimed && e.view.deadline.is_none());
+        .filter(|e| {
+            e.cluster() == cluster
+                && e.view.state == EntryState::Claimed
+                && e.view.deadline.is_none()
+        });
     let unnamed: Vec<EntryId> = unnamed.map(|e| e.id().clone()).collect();
     for id in unnamed {
         // Claimed has this transition. If that changes, `step_with` counts a violation.
         let _ = ledger::step_with(state, &id, LedgerEvent::CannotTell, |e| {
-            e.view.report =
-                Some(Report::CannotTell { why: "no journal of the lost life names this claim".to_owned(), landed: None, fenced: false });
+            e.view.report = Some(Report::CannotTell {
+                why: "no journal of the lost life names this claim".to_owned(),
+                landed: None,
+                fenced: false,
+            });
         });
     }
 }
@@ -224,8 +296,14 @@ pub(crate) fn waive(state: &mut State, cluster: &ClusterName) -> Reply {
             settle_journal(state, cluster);
             Reply::Done
         }
-        Some(_) => Reply::refused(LimitRule::NotAllowed, format!("nobody waits for the journal of {cluster}")),
-        None => Reply::refused(LimitRule::NotAllowed, format!("cluster {cluster} is not known")),
+        Some(_) => Reply::refused(
+            LimitRule::NotAllowed,
+            format!("nobody waits for the journal of {cluster}"),
+        ),
+        None => Reply::refused(
+            LimitRule::NotAllowed,
+            format!("cluster {cluster} is not known"),
+        ),
     }
 }
 
@@ -233,7 +311,13 @@ pub(crate) fn waive(state: &mut State, cluster: &ClusterName) -> Reply {
 /// covers.
 pub(crate) fn backup_taken(state: &mut State, revision: u64) -> Reply {
     if revision > state.log.revision {
-        return Reply::refused(LimitRule::Malformed, format!("revision {revision} has not been: now it is {}", state.log.revision));
+        return Reply::refused(
+            LimitRule::Malformed,
+            format!(
+                "revision {revision} has not been: now it is {}",
+                state.log.revision
+            ),
+        );
     }
     state.backup_revision = state.backup_revision.max(revision);
     Reply::Done
@@ -242,14 +326,25 @@ pub(crate) fn backup_taken(state: &mut State, revision: u64) -> Reply {
 /// Removes a cluster that no longer exists, so that nothing waits for its fence or journal.
 pub(crate) fn retire(state: &mut State, cluster: &ClusterName) -> Reply {
     if !state.clusters.contains_key(cluster) {
-        return Reply::refused(LimitRule::NotAllowed, format!("cluster {cluster} is not known"));
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            format!("cluster {cluster} is not known"),
+        );
     }
-    let mut open = state.open.iter().filter_map(|id| state.entries.get(id)).filter(|e| e.cluster() == cluster);
+    let mut open = state
+        .open
+        .iter()
+        .filter_map(|id| state.entries.get(id))
+        .filter(|e| e.cluster() == cluster);
     // Two kinds of entries do not block this: entries that could not be graded, which never end by
     // themselves, and ended ones that wait for a fence, because no actuator is left to raise it.
     let ended = |e: &Entry| e.view.state == EntryState::Inconclusive || e.view.state.is_terminal();
     if let Some(entry) = open.find(|e| !ended(e)) {
-        let why = format!("{} of {cluster} is {:?}: it must end first", entry.id(), entry.view.state);
+        let why = format!(
+            "{} of {cluster} is {:?}: it must end first",
+            entry.id(),
+            entry.view.state
+        );
         return Reply::refused(LimitRule::TargetBusy, why);
     }
     fences::confirm_fences(state, cluster);

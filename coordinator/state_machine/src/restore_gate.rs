@@ -11,26 +11,50 @@ use picket_core::restore::RestoreView;
 
 /// Returns the violation that blocks permits, claims and undos until the restore is released.
 pub(crate) fn blocking_violation(state: &State) -> Option<Violation> {
-    let restore = state.restore.as_ref().filter(|_| !is_planted(Fault::OldPermitAfterRestore))?;
+    let restore = state
+        .restore
+        .as_ref()
+        .filter(|_| !is_planted(Fault::OldPermitAfterRestore))?;
     let mut missing = missing(state);
     missing.push("a person must release it".to_owned());
-    let why = format!("restored from a backup by {}: {}", restore.by, missing.join("; "));
+    let why = format!(
+        "restored from a backup by {}: {}",
+        restore.by,
+        missing.join("; ")
+    );
     Some(Violation::new(LimitRule::Restoring, None, why))
 }
 
 /// Returns what the release still needs, apart from the person's confirmation.
 pub(crate) fn missing(state: &State) -> Vec<String> {
-    let Some(view) = view(state) else { return Vec::new() };
-    let names = |clusters: &[ClusterName]| clusters.iter().map(ClusterName::as_str).collect::<Vec<_>>().join(", ");
+    let Some(view) = view(state) else {
+        return Vec::new();
+    };
+    let names = |clusters: &[ClusterName]| {
+        clusters
+            .iter()
+            .map(ClusterName::as_str)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     let mut missing = Vec::new();
     if !view.fences_missing.is_empty() {
-        missing.push(format!("the sinks of {} are not fenced at this epoch", names(&view.fences_missing)));
+        missing.push(format!(
+            "the sinks of {} are not fenced at this epoch",
+            names(&view.fences_missing)
+        ));
     }
     if !view.journals_missing.is_empty() {
-        missing.push(format!("the journals of {} were neither uploaded nor waived", names(&view.journals_missing)));
+        missing.push(format!(
+            "the journals of {} were neither uploaded nor waived",
+            names(&view.journals_missing)
+        ));
     }
     if state.now() < view.ready_at {
-        missing.push(format!("cooldowns and acts of the lost life may last until {}", view.ready_at));
+        missing.push(format!(
+            "cooldowns and acts of the lost life may last until {}",
+            view.ready_at
+        ));
     }
     missing
 }
@@ -38,7 +62,10 @@ pub(crate) fn missing(state: &State) -> Vec<String> {
 /// Returns the restore as clients see it.
 pub(crate) fn view(state: &State) -> Option<RestoreView> {
     let restore = state.restore.as_ref()?;
-    let journals = state.clusters.iter().filter(|(_, book)| book.journal == JournalStatus::Missing);
+    let journals = state
+        .clusters
+        .iter()
+        .filter(|(_, book)| book.journal == JournalStatus::Missing);
     Some(RestoreView {
         by: restore.by.clone(),
         since: restore.since,

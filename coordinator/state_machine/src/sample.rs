@@ -1,4 +1,5 @@
-//! Selects diagnoses that a person must judge. A hash of the incident id decides, which prevents cherry-picking. A diagnosis that is not judged in time counts as wrong (docs/autonomy.md).
+//! Selects diagnoses that a person must judge. A hash of the incident id decides, which prevents
+//! cherry-picking. A diagnosis that is not judged in time counts as wrong (docs/autonomy.md).
 
 use crate::data::phases::PendingJudgement;
 use crate::state::State;
@@ -26,11 +27,22 @@ fn is_sampled(incident: &IncidentId, one_in: u32) -> bool {
 pub(crate) fn select(state: &mut State, proposal: &Proposal) {
     let incident = &proposal.incident;
     // A replayed incident is no evidence, whether the diagnosis is right or wrong.
-    if proposal.replay || !is_sampled(incident, state.settings.judge_one_in) || state.phases.sample.0.len() >= WAITING_MAX {
+    if proposal.replay
+        || !is_sampled(incident, state.settings.judge_one_in)
+        || state.phases.sample.0.len() >= WAITING_MAX
+    {
         return;
     }
-    if state.phases.sample.0.iter().all(|due| due.incident != *incident) {
-        let by = state.now().plus_ms(JUDGEMENT_DAYS.saturating_mul(state.settings.episode_ms));
+    if state
+        .phases
+        .sample
+        .0
+        .iter()
+        .all(|due| due.incident != *incident)
+    {
+        let by = state
+            .now()
+            .plus_ms(JUDGEMENT_DAYS.saturating_mul(state.settings.episode_ms));
         state.phases.sample.0.push_back(PendingJudgement {
             incident: incident.clone(),
             agent: proposal.agent,
@@ -42,7 +54,11 @@ pub(crate) fn select(state: &mut State, proposal: &Proposal) {
 
 /// Removes a diagnosis that was judged.
 pub(crate) fn remove_judged(state: &mut State, incident: &IncidentId) {
-    state.phases.sample.0.retain(|due| due.incident != *incident);
+    state
+        .phases
+        .sample
+        .0
+        .retain(|due| due.incident != *incident);
 }
 
 /// Removes the diagnoses of an agent whose evidence starts again.
@@ -52,8 +68,18 @@ pub(crate) fn clear_agent(state: &mut State, agent: AgentKind) {
 
 /// Returns the diagnoses of an agent, most urgent first.
 pub(crate) fn view(state: &State, agent: AgentKind) -> Vec<JudgementDue> {
-    let mine = state.phases.sample.0.iter().filter(|due| due.agent == agent).take(SHOWN_MAX);
-    mine.map(|due| JudgementDue { incident: due.incident.clone(), by: due.by }).collect()
+    let mine = state
+        .phases
+        .sample
+        .0
+        .iter()
+        .filter(|due| due.agent == agent)
+        .take(SHOWN_MAX);
+    mine.map(|due| JudgementDue {
+        incident: due.incident.clone(),
+        by: due.by,
+    })
+    .collect()
 }
 
 #[cfg(test)]
@@ -62,7 +88,9 @@ mod tests {
 
     #[test]
     fn samples_at_configured_rate() {
-        let drawn = (0..10_000).filter(|n| is_sampled(&format!("incident-{n}").into(), 5)).count();
+        let drawn = (0..10_000)
+            .filter(|n| is_sampled(&format!("incident-{n}").into(), 5))
+            .count();
         assert!((1_850..2_150).contains(&drawn), "{drawn}");
         assert!(is_sampled(&"any".into(), 1));
     }

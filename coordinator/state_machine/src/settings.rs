@@ -26,7 +26,11 @@ pub struct Priorities {
 
 impl Default for Priorities {
     fn default() -> Self {
-        Self { containment: 1, repair: 2, savings: 3 }
+        Self {
+            containment: 1,
+            repair: 2,
+            savings: 3,
+        }
     }
 }
 
@@ -240,9 +244,13 @@ impl Settings {
         if !ratio.is_finite() || !(0.0..=0.25).contains(&ratio) {
             return Err(SettingsError::Ratio);
         }
-        for (name, count) in
-            [("limits.max_actions_per_hour", self.limits.max_actions_per_hour), ("limits.breaker_failures", self.limits.breaker_failures)]
-        {
+        for (name, count) in [
+            (
+                "limits.max_actions_per_hour",
+                self.limits.max_actions_per_hour,
+            ),
+            ("limits.breaker_failures", self.limits.breaker_failures),
+        ] {
             if !(1..=RECENT_ACTIONS_MAX).contains(&(count as usize)) {
                 return Err(SettingsError::Count(name));
             }
@@ -258,11 +266,19 @@ impl Settings {
         }
         if self.caps.len() > CAPS_MAX
             || self.freezes.len() > FREEZES_MAX
-            || self.approval_severities.len().max(self.two_person_severities.len()) > 4
+            || self
+                .approval_severities
+                .len()
+                .max(self.two_person_severities.len())
+                > 4
         {
             return Err(SettingsError::TooMany);
         }
-        if let Some((agent, rules)) = self.rules.iter().find(|(_, rules)| rules.len() > RULES_BYTES_MAX) {
+        if let Some((agent, rules)) = self
+            .rules
+            .iter()
+            .find(|(_, rules)| rules.len() > RULES_BYTES_MAX)
+        {
             return Err(SettingsError::Rules(*agent, rules.len()));
         }
         if self.lease_ttl_ms < self.permit_ttl_ms + self.clock_jump_ms {
@@ -279,7 +295,9 @@ impl Settings {
                 "an approved act could never be claimed",
             ));
         }
-        if self.request_retention_ms < self.permit_ttl_ms + self.act_deadline_ms + self.message_delay_ms {
+        if self.request_retention_ms
+            < self.permit_ttl_ms + self.act_deadline_ms + self.message_delay_ms
+        {
             return Err(SettingsError::TooShort(
                 "request_retention_ms",
                 "permit_ttl_ms + act_deadline_ms + message_delay_ms",

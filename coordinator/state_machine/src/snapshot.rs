@@ -49,7 +49,10 @@ pub fn write(state: &impl Serialize, level: RuleLevel) -> Result<Vec<u8>, serde_
 pub fn read(text: &[u8]) -> Result<State, SnapshotError> {
     let mut state = text;
     if text.starts_with(HEADER_PREFIX) {
-        let end = text.iter().position(|byte| *byte == b'\n').unwrap_or(text.len());
+        let end = text
+            .iter()
+            .position(|byte| *byte == b'\n')
+            .unwrap_or(text.len());
         let (head, rest) = text.split_at(end);
         let Header { rule_level } = serde_json::from_slice(head)?;
         rule_level.known()?;
@@ -91,6 +94,9 @@ mod tests {
         let newer = RuleLevel(RuleLevel::NEWEST.0 + 1);
         raise_rule_level(&mut state, newer.0);
         let error = read(&write(&state, newer).unwrap()).unwrap_err();
-        assert!(matches!(error, SnapshotError::Newer(UnknownLevel(level)) if level == newer), "{error}");
+        assert!(
+            matches!(error, SnapshotError::Newer(UnknownLevel(level)) if level == newer),
+            "{error}"
+        );
     }
 }

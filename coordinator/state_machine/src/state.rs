@@ -24,8 +24,8 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The state of the coordinator, equal on all nodes. Commands change it through [`crate::apply()`], and
-/// snapshots contain it as JSON.
+/// The state of the coordinator, equal on all nodes. Commands change it through [`crate::apply()`],
+/// and snapshots contain it as JSON.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct State {
     pub(crate) settings: Settings,
@@ -150,7 +150,8 @@ impl State {
 
     /// Clears the data of the current command, and returns the entries that it changed.
     pub(crate) fn end_command(&mut self) -> Vec<EntryId> {
-        self.leases.forget_tokens(self.settings.tokens_remembered_max);
+        self.leases
+            .forget_tokens(self.settings.tokens_remembered_max);
         self.leases.take_freed();
         self.waiting.take_changed_scopes();
         std::mem::take(&mut self.changed)
@@ -158,10 +159,14 @@ impl State {
 
     /// Returns the number of violations that `apply` found itself.
     pub(crate) fn own_violations(&self) -> u64 {
-        self.violations.values().sum::<u64>().saturating_sub(self.reported.values().sum())
+        self.violations
+            .values()
+            .sum::<u64>()
+            .saturating_sub(self.reported.values().sum())
     }
 
-    /// Counts a violated invariant. [`crate::phase::demote_on_internal_violation`] demotes the agents after the command.
+    /// Counts a violated invariant. [`crate::phase::demote_on_internal_violation`] demotes the
+    /// agents after the command.
     pub(crate) fn count_violation(&mut self, invariant: Invariant) {
         *self.violations.entry(invariant).or_insert(0) += 1;
     }
@@ -169,12 +174,20 @@ impl State {
 
 /// Serialises the stored answers for a snapshot.
 fn answers_in_snapshot<S: Serializer>(answers: &Dedupe, to: S) -> Result<S::Ok, S::Error> {
-    if is_planted(Fault::AnswersNotInSnapshot) { Dedupe::default().serialize(to) } else { answers.serialize(to) }
+    if is_planted(Fault::AnswersNotInSnapshot) {
+        Dedupe::default().serialize(to)
+    } else {
+        answers.serialize(to)
+    }
 }
 
 /// Serialises the queue for a snapshot.
 fn queue_in_snapshot<S: Serializer>(queue: &WaitQueue, to: S) -> Result<S::Ok, S::Error> {
-    if is_planted(Fault::LineNotInSnapshot) { WaitQueue::default().serialize(to) } else { queue.serialize(to) }
+    if is_planted(Fault::LineNotInSnapshot) {
+        WaitQueue::default().serialize(to)
+    } else {
+        queue.serialize(to)
+    }
 }
 
 #[cfg(not(feature = "planted-faults"))]
@@ -223,12 +236,19 @@ pub(crate) mod fault_hooks {
             return None;
         }
         state.local.tokens += 1;
-        Some(FencingToken::new(state.tokens.restore_epoch(), state.local.tokens))
+        Some(FencingToken::new(
+            state.tokens.restore_epoch(),
+            state.local.tokens,
+        ))
     }
 
     pub(crate) fn clock_of_this_node(state: &mut State, at: Timestamp) -> Timestamp {
         state.local.applied += 1;
-        if is_planted(Fault::ClockOfThisNode) { at.plus_ms(state.local.applied % 1_000) } else { at }
+        if is_planted(Fault::ClockOfThisNode) {
+            at.plus_ms(state.local.applied % 1_000)
+        } else {
+            at
+        }
     }
 
     pub(crate) fn remember_for_stale_reads(state: &mut State) {
@@ -240,6 +260,10 @@ pub(crate) mod fault_hooks {
     }
 
     pub(crate) fn stale(state: &State) -> Option<&State> {
-        state.local.before.as_deref().filter(|_| is_planted(Fault::StaleRead))
+        state
+            .local
+            .before
+            .as_deref()
+            .filter(|_| is_planted(Fault::StaleRead))
     }
 }

@@ -15,7 +15,8 @@ use picket_core::ledger::{EntryState, LedgerEvent};
 pub(crate) fn stop(state: &mut State, who: &Principal, keep_undos: bool) -> Reply {
     // A second STOP cannot allow undos that the first one forbade, because its sender may not know
     // about that.
-    let keep_undos = keep_undos && (!state.stop.set || state.stop.keep_undos || is_planted(Fault::StopLoosened));
+    let keep_undos =
+        keep_undos && (!state.stop.set || state.stop.keep_undos || is_planted(Fault::StopLoosened));
     state.stop.keep_undos = keep_undos;
     state.stop.set = true;
     state.stop.epoch += 1;
@@ -24,15 +25,24 @@ pub(crate) fn stop(state: &mut State, who: &Principal, keep_undos: bool) -> Repl
     state.stop.fence_token = state.next_token();
     let open: Vec<EntryId> = state.open.iter().cloned().collect();
     for id in open {
-        let Some(entry) = state.entries.get(&id).filter(|e| e.is_before_claim()) else { continue };
+        let Some(entry) = state.entries.get(&id).filter(|e| e.is_before_claim()) else {
+            continue;
+        };
         if keep_undos && entry.is_undo() {
             reissue_undo(state, &id);
-        } else if !(is_planted(Fault::ClaimWithoutStopEpoch) && entry.view.state == EntryState::Permitted) {
+        } else if !(is_planted(Fault::ClaimWithoutStopEpoch)
+            && entry.view.state == EntryState::Permitted)
+        {
             let _ = ledger::step(state, &id, LedgerEvent::Cancel);
         }
     }
     for agent in AgentKind::ALL {
-        phase::demote(state, agent, picket_core::phase::Phase::Observe, &format!("STOP by {who}"));
+        phase::demote(
+            state,
+            agent,
+            picket_core::phase::Phase::Observe,
+            &format!("STOP by {who}"),
+        );
     }
     Reply::Done
 }
@@ -40,8 +50,12 @@ pub(crate) fn stop(state: &mut State, who: &Principal, keep_undos: bool) -> Repl
 /// Lets an undo continue under the new stop epoch, because STOP was set with `keep_undos`. It needs
 /// new tokens, because the fences refuse the old ones.
 fn reissue_undo(state: &mut State, id: &EntryId) {
-    let Some(mut entry) = state.entries.get(id).cloned() else { return };
-    let Some(expires_at) = entry.permit.as_ref().map(|p| p.expires_at) else { return };
+    let Some(mut entry) = state.entries.get(id).cloned() else {
+        return;
+    };
+    let Some(expires_at) = entry.permit.as_ref().map(|p| p.expires_at) else {
+        return;
+    };
     for scope in entry.scopes() {
         state.leases.release_if_held_by(&scope, id);
     }
@@ -58,7 +72,9 @@ fn reissue_undo(state: &mut State, id: &EntryId) {
 /// refused while something is missing for that.
 pub(crate) fn resume(state: &mut State, who: &Principal, shown: u64) -> Reply {
     if let Err(violation) = authority::check_consent(state, shown) {
-        return Reply::Refused { violations: vec![violation] };
+        return Reply::Refused {
+            violations: vec![violation],
+        };
     }
     if !state.stop.set {
         return Reply::Done;
@@ -74,8 +90,18 @@ pub(crate) fn resume(state: &mut State, who: &Principal, shown: u64) -> Reply {
 
 /// Returns STOP as clients see it.
 pub(crate) fn view(state: &State) -> StopView {
-    let open_claims = state.open.iter().filter(|id| state.entries.get(*id).is_some_and(Entry::waits_for_fence)).count() as u32;
+    let open_claims = state
+        .open
+        .iter()
+        .filter(|id| state.entries.get(*id).is_some_and(Entry::waits_for_fence))
+        .count() as u32;
     let (fences_confirmed, fences_missing) = fences::confirmed_and_missing(state);
     let stopping = state.stop.set && (open_claims > 0 || !fences_missing.is_empty());
-    StopView { open_claims, stopping, fences_confirmed, fences_missing, ..state.stop.clone() }
+    StopView {
+        open_claims,
+        stopping,
+        fences_confirmed,
+        fences_missing,
+        ..state.stop.clone()
+    }
 }

@@ -1,4 +1,5 @@
-//! Behaviour of the whole state machine. Every command of every test is followed by [`crate::check`].
+//! Behaviour of the whole state machine. Every command of every test is followed by
+//! [`crate::check`].
 
 mod acts;
 mod approvals;

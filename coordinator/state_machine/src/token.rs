@@ -20,7 +20,10 @@ pub(crate) struct Tokens {
 impl Tokens {
     /// Returns the counter after a restore. Its tokens are higher than all earlier ones.
     pub(crate) const fn restored(restore_epoch: u64) -> Self {
-        Self { restore_epoch, counter: 0 }
+        Self {
+            restore_epoch,
+            counter: 0,
+        }
     }
 
     pub(crate) const fn restore_epoch(self) -> u64 {

@@ -14,29 +14,58 @@ use picket_core::proposal::Work;
 
 /// Checks whether an undo of this entry can start now, and returns the reason if not.
 pub(crate) fn check_can_begin(state: &State, id: &EntryId) -> Result<(), Violation> {
-    let Some(entry) = state.entries.get(id) else { return Err(authority::unknown_entry(id)) };
+    let Some(entry) = state.entries.get(id) else {
+        return Err(authority::unknown_entry(id));
+    };
     let no = |rule, why: String| Err(Violation::new(rule, None, why));
     if entry.undoable().is_none() {
         let kind = entry.view.work.action().kind();
-        return no(LimitRule::NotAllowed, format!("{id} ({kind}) cannot be taken back by picket: a person must see to it"));
+        return no(
+            LimitRule::NotAllowed,
+            format!("{id} ({kind}) cannot be taken back by picket: a person must see to it"),
+        );
     }
     if entry.waits_for_fence() {
-        return no(LimitRule::TargetBusy, format!("a write of {id} may still be on its way: its fence is not confirmed yet"));
+        return no(
+            LimitRule::TargetBusy,
+            format!("a write of {id} may still be on its way: its fence is not confirmed yet"),
+        );
     }
     if let Some(violation) = restore_gate::blocking_violation(state) {
         return Err(violation);
     }
     if state.stop.set && !state.stop.keep_undos {
-        return no(LimitRule::Stopped, "STOP is set: undos wait for its release".to_owned());
+        return no(
+            LimitRule::Stopped,
+            "STOP is set: undos wait for its release".to_owned(),
+        );
     }
     if entry.view.history.len() >= ledger::HISTORY_MAX {
         let have = entry.view.history.len();
-        return Err(bounds::full("history", have, ledger::HISTORY_MAX, &format!("states of {id} (resolve it by hand)")));
+        return Err(bounds::full(
+            "history",
+            have,
+            ledger::HISTORY_MAX,
+            &format!("states of {id} (resolve it by hand)"),
+        ));
     }
     let child = entry.view.child.as_ref().and_then(|c| state.entries.get(c));
-    if let Some(child) = child.filter(|c| c.is_before_claim() || c.view.state.is_unresolved_claim() || c.waits_for_fence()) {
-        let (child, at, fenced) = (child.id(), child.view.state, if child.waits_for_fence() { " and not fenced" } else { "" });
-        return no(LimitRule::TargetBusy, format!("{child} is {at:?}{fenced}: it must end first"));
+    if let Some(child) = child.filter(|c| {
+        c.is_before_claim() || c.view.state.is_unresolved_claim() || c.waits_for_fence()
+    }) {
+        let (child, at, fenced) = (
+            child.id(),
+            child.view.state,
+            if child.waits_for_fence() {
+                " and not fenced"
+            } else {
+                ""
+            },
+        );
+        return no(
+            LimitRule::TargetBusy,
+            format!("{child} is {at:?}{fenced}: it must end first"),
+        );
     }
     // An entry that has released its reservation must reserve budget again (I4).
     if !entry.reserves() {
@@ -45,20 +74,37 @@ pub(crate) fn check_can_begin(state: &State, id: &EntryId) -> Result<(), Violati
     Ok(())
 }
 
-/// Checks whether a settled action can still be undone. Its entry stays settled, and the undo reserves its own budget.
+/// Checks whether a settled action can still be undone. Its entry stays settled, and the undo
+/// reserves its own budget.
 pub(crate) fn check_can_begin_late(state: &State, id: &EntryId) -> Result<(), Violation> {
-    let Some(entry) = state.entries.get(id) else { return Err(authority::unknown_entry(id)) };
-    let child = entry.view.child.as_ref().and_then(|child| state.entries.get(child));
-    if let Some(child) = child.filter(|child| matches!(child.view.report, Some(Report::Applied { .. }))) {
-        return Err(Violation::new(LimitRule::NotAllowed, None, format!("{} has taken {id} back already", child.id())));
+    let Some(entry) = state.entries.get(id) else {
+        return Err(authority::unknown_entry(id));
+    };
+    let child = entry
+        .view
+        .child
+        .as_ref()
+        .and_then(|child| state.entries.get(child));
+    if let Some(child) =
+        child.filter(|child| matches!(child.view.report, Some(Report::Applied { .. })))
+    {
+        return Err(Violation::new(
+            LimitRule::NotAllowed,
+            None,
+            format!("{} has taken {id} back already", child.id()),
+        ));
     }
     check_can_begin(state, id)
 }
 
 /// Creates the undo entry of a settled action. The caller has checked [`check_can_begin_late`].
 pub(crate) fn begin_late(state: &mut State, id: &EntryId) {
-    let Some(parent) = state.entries.get(id).cloned() else { return };
-    let Some(receipt) = parent.undoable().cloned() else { return };
+    let Some(parent) = state.entries.get(id).cloned() else {
+        return;
+    };
+    let Some(receipt) = parent.undoable().cloned() else {
+        return;
+    };
     let child_id = state.next_entry_id();
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.child = Some(child_id.clone());
@@ -68,24 +114,47 @@ pub(crate) fn begin_late(state: &mut State, id: &EntryId) {
 }
 
 /// Creates the undo entry. The caller has checked [`check_can_begin`].
-pub(crate) fn begin(state: &mut State, id: &EntryId, event: LedgerEvent) -> Result<EntryState, ForbiddenTransition> {
+pub(crate) fn begin(
+    state: &mut State,
+    id: &EntryId,
+    event: LedgerEvent,
+) -> Result<EntryState, ForbiddenTransition> {
     let Some(parent) = state.entries.get(id).cloned() else {
-        return Err(ForbiddenTransition { from: EntryState::Expired, event });
+        return Err(ForbiddenTransition {
+            from: EntryState::Expired,
+            event,
+        });
     };
     let Some(receipt) = parent.undoable().cloned() else {
-        return Err(ForbiddenTransition { from: parent.view.state, event });
+        return Err(ForbiddenTransition {
+            from: parent.view.state,
+            event,
+        });
     };
     let child_id = state.next_entry_id();
     // An entry that has released its reservation reserves again only what its undo takes.
-    let cost = if parent.reserves() { parent.view.cost_pods } else { undo_budget::cost(state, &parent) };
-    let reached = ledger::step_with(state, id, event, |e| (e.view.child, e.view.cost_pods) = (Some(child_id.clone()), cost))?;
+    let cost = if parent.reserves() {
+        parent.view.cost_pods
+    } else {
+        undo_budget::cost(state, &parent)
+    };
+    let reached = ledger::step_with(state, id, event, |e| {
+        (e.view.child, e.view.cost_pods) = (Some(child_id.clone()), cost)
+    })?;
     make_child(state, &parent, receipt, child_id);
     Ok(reached)
 }
 
 fn make_child(state: &mut State, parent: &Entry, receipt: Receipt, child_id: EntryId) {
     let id = parent.id();
-    let mut child = new_entry(child_id, Work::Undo { action: parent.view.work.action().clone(), receipt }, parent.view.proposal.clone());
+    let mut child = new_entry(
+        child_id,
+        Work::Undo {
+            action: parent.view.work.action().clone(),
+            receipt,
+        },
+        parent.view.proposal.clone(),
+    );
     child.view.parent = Some(id.clone());
     child.view.severity = parent.view.severity;
     child.view.cost_pods = undo_budget::cost(state, parent);
@@ -110,46 +179,75 @@ fn make_child(state: &mut State, parent: &Entry, receipt: Receipt, child_id: Ent
 }
 
 fn begin_for_human(state: &mut State, id: &EntryId, shown: u64) -> Reply {
-    if let Err(violation) = authority::check_consent(state, shown).and_then(|()| check_can_begin(state, id)) {
-        return Reply::Refused { violations: vec![violation] };
+    if let Err(violation) =
+        authority::check_consent(state, shown).and_then(|()| check_can_begin(state, id))
+    {
+        return Reply::Refused {
+            violations: vec![violation],
+        };
     }
-    begin(state, id, LedgerEvent::BeginUndo).map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| Reply::Done)
+    begin(state, id, LedgerEvent::BeginUndo).map_or_else(
+        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
+        |_| Reply::Done,
+    )
 }
 
 /// Undoes an entry at a person's request. `shown` is the stop epoch that the person saw.
 pub(crate) fn by_human(state: &mut State, id: &EntryId, shown: u64) -> Reply {
     match state.entries.get(id).map(|e| e.view.state) {
-        None => Reply::Refused { violations: vec![authority::unknown_entry(id)] },
+        None => Reply::Refused {
+            violations: vec![authority::unknown_entry(id)],
+        },
         Some(EntryState::Observing | EntryState::Inconclusive) => begin_for_human(state, id, shown),
         Some(EntryState::Settled) if state.rule_level() >= RuleLevel::THIRD => {
-            if let Err(violation) = authority::check_consent(state, shown).and_then(|()| check_can_begin_late(state, id)) {
-                return Reply::Refused { violations: vec![violation] };
+            if let Err(violation) = authority::check_consent(state, shown)
+                .and_then(|()| check_can_begin_late(state, id))
+            {
+                return Reply::Refused {
+                    violations: vec![violation],
+                };
             }
             begin_late(state, id);
             Reply::Done
         }
-        Some(other) => {
-            Reply::refused(LimitRule::NotAllowed, format!("{id} is {other:?}: only what is observed or could not be graded is undone"))
-        }
+        Some(other) => Reply::refused(
+            LimitRule::NotAllowed,
+            format!("{id} is {other:?}: only what is observed or could not be graded is undone"),
+        ),
     }
 }
 
 /// Applies a person's decision on an action whose result is unknown or whose undo failed.
 pub(crate) fn resolve(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
     match state.entries.get(id).map(|e| e.view.state) {
-        None => return Reply::Refused { violations: vec![authority::unknown_entry(id)] },
+        None => {
+            return Reply::Refused {
+                violations: vec![authority::unknown_entry(id)],
+            };
+        }
         Some(EntryState::Indeterminate | EntryState::UndoFailed) => {}
-        Some(EntryState::Settled) if state.rule_level() >= RuleLevel::FOURTH && state.entries.get(id).is_some_and(|e| e.view.paging) => {
+        Some(EntryState::Settled)
+            if state.rule_level() >= RuleLevel::FOURTH
+                && state.entries.get(id).is_some_and(|e| e.view.paging) =>
+        {
             return resolve_settled(state, id, resolution);
         }
-        Some(other) => return Reply::refused(LimitRule::NotAllowed, format!("{id} is {other:?}: there is nothing to resolve")),
+        Some(other) => {
+            return Reply::refused(
+                LimitRule::NotAllowed,
+                format!("{id} is {other:?}: there is nothing to resolve"),
+            );
+        }
     }
     let event = match resolution {
         Resolution::Settled => LedgerEvent::ResolveSettled,
         Resolution::Failed => LedgerEvent::ResolveFailed,
         Resolution::Undo { stop_epoch } => return begin_for_human(state, id, stop_epoch),
     };
-    ledger::step(state, id, event).map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| Reply::Done)
+    ledger::step(state, id, event).map_or_else(
+        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
+        |_| Reply::Done,
+    )
 }
 
 /// Stops paging about a settled action, without changing its state or grade.

@@ -8,10 +8,15 @@ use crate::{budget, facts};
 use picket_core::action::RemediationKind;
 use picket_core::limits::{LimitRule, Violation, check_budget};
 
-/// Returns the number of pods that the undo takes down. Lifting a quarantine brings pods back and takes none, so that it is always possible.
+/// Returns the number of pods that the undo takes down. Lifting a quarantine brings pods back and
+/// takes none, so that it is always possible.
 pub(crate) fn cost(state: &State, parent: &Entry) -> u32 {
     let lifts = parent.view.work.action().kind() == RemediationKind::Quarantine;
-    if lifts && state.rule_level() >= RuleLevel::FOURTH { 0 } else { parent.view.cost_pods }
+    if lifts && state.rule_level() >= RuleLevel::FOURTH {
+        0
+    } else {
+        parent.view.cost_pods
+    }
 }
 
 /// Checks whether the undo of an entry that has released its reservation can have a new one.
@@ -22,22 +27,37 @@ pub(crate) fn check_new_budget(state: &State, entry: &Entry) -> Result<(), Viola
     }
     let old = |why: String| Violation::new(LimitRule::StaleFacts, None, why);
     let Some(known) = state.clusters.get(cluster).and_then(|b| b.facts.as_ref()) else {
-        return Err(old(format!("no observer has said anything of {cluster} yet")));
+        return Err(old(format!(
+            "no observer has said anything of {cluster} yet"
+        )));
     };
     // Pods of an action that was just released may still be down, and older facts count them as
     // Picket's own [M10].
     if !facts::read_after_release(state, cluster) && !is_planted(Fault::UndoAnewOnOldFacts) {
-        return Err(old(format!("the facts of {cluster} were read before the last act ended: the next reading will do")));
+        return Err(old(format!(
+            "the facts of {cluster} were read before the last act ended: the next reading will do"
+        )));
     }
     let reserved = budget::reserved(state, cluster, Some(entry.id()));
-    let broken = check_budget(&state.settings.limits, known, entry.view.work.action(), cost, &reserved);
+    let broken = check_budget(
+        &state.settings.limits,
+        known,
+        entry.view.work.action(),
+        cost,
+        &reserved,
+    );
     broken.into_iter().next().map_or(Ok(()), Err)
 }
 
-/// Returns why the undo of a settled action cannot have its permit yet. It had to wait for its scope, so it has no reservation, and its parent
-/// has released its own. `None` for all other undos.
+/// Returns why the undo of a settled action cannot have its permit yet. It had to wait for its
+/// scope, so it has no reservation, and its parent has released its own. `None` for all other
+/// undos.
 pub(crate) fn lacks_budget(state: &State, entry: &Entry) -> Option<Violation> {
-    let parent = entry.view.parent.as_ref().and_then(|parent| state.entries.get(parent))?;
+    let parent = entry
+        .view
+        .parent
+        .as_ref()
+        .and_then(|parent| state.entries.get(parent))?;
     if parent.reserves() || entry.reserves() || state.rule_level() < RuleLevel::FOURTH {
         return None;
     }

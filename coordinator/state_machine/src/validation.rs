@@ -26,7 +26,14 @@ fn malformed(why: String) -> Violation {
 }
 
 fn check_length(what: &str, text: &str, max: usize) -> Result<(), Violation> {
-    if text.len() <= max { Ok(()) } else { Err(malformed(format!("{what} has {} bytes, {max} are allowed", text.len()))) }
+    if text.len() <= max {
+        Ok(())
+    } else {
+        Err(malformed(format!(
+            "{what} has {} bytes, {max} are allowed",
+            text.len()
+        )))
+    }
 }
 
 fn check_id(what: &str, text: &str) -> Result<(), Violation> {
@@ -43,18 +50,25 @@ pub(crate) fn check_request(request: &RequestId) -> Result<(), String> {
 /// Checks a command. All code that runs after this relies on the bounds.
 pub(crate) fn check_command(command: &Command) -> Result<(), Violation> {
     match command {
-        Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => check_proposal(proposal),
-        Command::PostFacts { facts } => check_facts(facts),
-        Command::PostChanges { gone, .. } if gone.len() > SERVICES_MAX => {
-            Err(bounds::full("services that are gone", gone.len(), SERVICES_MAX, "services in one command"))
+        Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => {
+            check_proposal(proposal)
         }
+        Command::PostFacts { facts } => check_facts(facts),
+        Command::PostChanges { gone, .. } if gone.len() > SERVICES_MAX => Err(bounds::full(
+            "services that are gone",
+            gone.len(),
+            SERVICES_MAX,
+            "services in one command",
+        )),
         Command::PostChanges { facts, .. } => check_facts(facts),
         Command::Claim { claim } => {
             check_id("before_digest", claim.before_digest.0.as_str())?;
             check_id("audit_hash", claim.audit_hash.0.as_str())
         }
         Command::Report { report, .. } => check_report(report),
-        Command::Grade { outcome, .. } => check_length("the grade's reason", outcome.why(), TEXT_BYTES_MAX),
+        Command::Grade { outcome, .. } => {
+            check_length("the grade's reason", outcome.why(), TEXT_BYTES_MAX)
+        }
         Command::ForeignEvidence { evidence, .. } => {
             check_length("what was done", &evidence.what, TEXT_BYTES_MAX)?;
             check_length("who did it", &evidence.by, ID_BYTES_MAX)
@@ -66,17 +80,29 @@ pub(crate) fn check_command(command: &Command) -> Result<(), Violation> {
         | Command::WaiveJournal { why, .. }
         | Command::RetireCluster { why, .. }
         | Command::ResetBreaker { why, .. } => check_length("the reason", why, TEXT_BYTES_MAX),
-        Command::ReportViolation { detail, .. } => check_length("the detail", detail, TEXT_BYTES_MAX),
+        Command::ReportViolation { detail, .. } => {
+            check_length("the detail", detail, TEXT_BYTES_MAX)
+        }
         Command::Adjudicate { adjudication } => {
-            if adjudication.stated.is_some_and(|stated| !(0.0..=1.0).contains(&stated)) {
-                return Err(malformed("the probability that was stated is not between 0 and 1".to_owned()));
+            if adjudication
+                .stated
+                .is_some_and(|stated| !(0.0..=1.0).contains(&stated))
+            {
+                return Err(malformed(
+                    "the probability that was stated is not between 0 and 1".to_owned(),
+                ));
             }
             check_id("the episode", &adjudication.episode)
         }
-        Command::SetPolicy { policy } if size_of_json(policy) > POLICY_BYTES_MAX => Err(malformed("the policy is too long".to_owned())),
-        Command::ForgetAnswers { requests } if requests.len() > FORGET_MAX => {
-            Err(bounds::full("answers to forget", requests.len(), FORGET_MAX, "requests in one command"))
+        Command::SetPolicy { policy } if size_of_json(policy) > POLICY_BYTES_MAX => {
+            Err(malformed("the policy is too long".to_owned()))
         }
+        Command::ForgetAnswers { requests } if requests.len() > FORGET_MAX => Err(bounds::full(
+            "answers to forget",
+            requests.len(),
+            FORGET_MAX,
+            "requests in one command",
+        )),
         Command::UploadJournal { acts, .. } => {
             check_journal_page(acts)?;
             acts.iter().try_for_each(|act| {
@@ -88,12 +114,17 @@ pub(crate) fn check_command(command: &Command) -> Result<(), Violation> {
                     receipt(r)?;
                 }
                 if act.work.digest() != act.claim.digest || act.cost_pods > PODS_MAX {
-                    return Err(malformed(format!("{} is not the act that its claim names, or costs too much", act.claim.entry)));
+                    return Err(malformed(format!(
+                        "{} is not the act that its claim names, or costs too much",
+                        act.claim.entry
+                    )));
                 }
                 act.report.as_ref().map_or(Ok(()), check_report)
             })
         }
-        Command::ChangeMembers { change: MemberChange::Add { address, .. } } => check_id("the address", address),
+        Command::ChangeMembers {
+            change: MemberChange::Add { address, .. },
+        } => check_id("the address", address),
         Command::AcquireLease { scopes, .. } | Command::QueueLease { scopes, .. } => {
             for scope in scopes {
                 check_length("a scope", &scope.to_string(), ID_BYTES_MAX)?;
@@ -109,21 +140,33 @@ fn check_proposal(proposal: &Proposal) -> Result<(), Violation> {
     check_id("the incident id", proposal.incident.as_str())?;
     check_length("the sentence", &proposal.sentence, TEXT_BYTES_MAX)?;
     let service = &proposal.action.service;
-    for (what, text) in [("the cluster", service.cluster.as_str()), ("the namespace", &service.namespace), ("the service", &service.name)] {
+    for (what, text) in [
+        ("the cluster", service.cluster.as_str()),
+        ("the namespace", &service.namespace),
+        ("the service", &service.name),
+    ] {
         check_id(what, text)?;
         if text.contains('/') {
             return Err(malformed(format!("{what} `{text}` contains a slash")));
         }
     }
     if proposal.symptoms.len() > SYMPTOMS_MAX {
-        return Err(malformed(format!("{} symptoms, {SYMPTOMS_MAX} are allowed", proposal.symptoms.len())));
+        return Err(malformed(format!(
+            "{} symptoms, {SYMPTOMS_MAX} are allowed",
+            proposal.symptoms.len()
+        )));
     }
     if size_of_json(&proposal.action) > TEXT_BYTES_MAX {
         return Err(malformed("the action's parameters are too long".to_owned()));
     }
     // NaN passes comparisons that look for wrong values, and JSON cannot represent it.
-    let finite = proposal.confidence.is_finite() && proposal.monthly_saving_usd.is_none_or(f64::is_finite);
-    if finite { Ok(()) } else { Err(malformed("confidence or saving is not a number".to_owned())) }
+    let finite =
+        proposal.confidence.is_finite() && proposal.monthly_saving_usd.is_none_or(f64::is_finite);
+    if finite {
+        Ok(())
+    } else {
+        Err(malformed("confidence or saving is not a number".to_owned()))
+    }
 }
 
 fn check_facts(facts: &ClusterFacts) -> Result<(), Violation> {
@@ -137,7 +180,9 @@ pub(crate) fn check_services<'a>(
     count: usize,
 ) -> Result<(), Violation> {
     if count > SERVICES_MAX {
-        return Err(malformed(format!("{count} services, {SERVICES_MAX} are allowed")));
+        return Err(malformed(format!(
+            "{count} services, {SERVICES_MAX} are allowed"
+        )));
     }
     let mut names = 0;
     let mut pods = 0u32;
@@ -146,12 +191,21 @@ pub(crate) fn check_services<'a>(
             return Err(malformed(format!("{service} is not of cluster {cluster}")));
         }
         if !known.error_budget_burn.is_finite() {
-            return Err(malformed(format!("the error budget burn of {service} is not a number")));
+            return Err(malformed(format!(
+                "the error budget burn of {service} is not a number"
+            )));
         }
         names += known.dependants.len() + known.namespaces_touched.len();
-        for count in [known.ready, known.total, known.desired, known.disrupted_by_others] {
+        for count in [
+            known.ready,
+            known.total,
+            known.desired,
+            known.disrupted_by_others,
+        ] {
             if count > PODS_MAX {
-                return Err(malformed(format!("{service} has {count} pods, {PODS_MAX} are allowed")));
+                return Err(malformed(format!(
+                    "{service} has {count} pods, {PODS_MAX} are allowed"
+                )));
             }
             // Other code adds these numbers over all services as plain `u32`.
             pods = pods.saturating_add(count);
@@ -167,15 +221,16 @@ fn check_report(report: &Report) -> Result<(), Violation> {
     match report {
         Report::Applied { receipt: r } => receipt(r),
         Report::NoEffect { why } => check_length("the reason", why, TEXT_BYTES_MAX),
-        Report::CannotTell { why, landed, .. } => {
-            check_length("the reason", why, TEXT_BYTES_MAX).and_then(|()| landed.as_ref().map_or(Ok(()), receipt))
-        }
+        Report::CannotTell { why, landed, .. } => check_length("the reason", why, TEXT_BYTES_MAX)
+            .and_then(|()| landed.as_ref().map_or(Ok(()), receipt)),
     }
 }
 
 fn receipt(r: &Receipt) -> Result<(), Violation> {
     if size_of_json(r) > RECEIPT_BYTES_MAX {
-        Err(malformed(format!("the receipt is larger than {RECEIPT_BYTES_MAX} bytes")))
+        Err(malformed(format!(
+            "the receipt is larger than {RECEIPT_BYTES_MAX} bytes"
+        )))
     } else {
         Ok(())
     }
@@ -190,7 +245,12 @@ fn size_of_json<T: Serialize>(value: &T) -> usize {
 fn check_journal_page(acts: &[JournaledAct]) -> Result<(), Violation> {
     const PAGE_MAX: usize = 256;
     if acts.len() > PAGE_MAX {
-        return Err(bounds::full("journal page", acts.len(), PAGE_MAX, "acts in one page"));
+        return Err(bounds::full(
+            "journal page",
+            acts.len(),
+            PAGE_MAX,
+            "acts in one page",
+        ));
     }
     Ok(())
 }

@@ -3,7 +3,9 @@
 use crate::data::leases::{Holder, Lease};
 use crate::state::{State, fault_hooks};
 use crate::{restore_gate, sample, stop};
-use picket_core::coordination::{BreakerView, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView};
+use picket_core::coordination::{
+    BreakerView, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView,
+};
 use picket_core::ids::{AgentKind, ClusterName, EntryId};
 use picket_core::invariants::Invariant;
 use picket_core::phase::gate;
@@ -17,7 +19,10 @@ const WAITING_SHOWN_MAX: usize = 100;
 
 impl State {
     fn breakers(&self) -> BTreeMap<ClusterName, BreakerView> {
-        self.clusters.iter().filter_map(|(cluster, book)| Some((cluster.clone(), book.recent.breaker.clone()?))).collect()
+        self.clusters
+            .iter()
+            .filter_map(|(cluster, book)| Some((cluster.clone(), book.recent.breaker.clone()?)))
+            .collect()
     }
 
     /// Returns a summary of the state. The node adds the leader.
@@ -27,12 +32,25 @@ impl State {
             return before.status();
         }
         let phases = AgentKind::ALL.into_iter().map(|agent| {
-            let state = self.phases.state_at(agent, self.now(), self.settings.episode_ms);
+            let state = self
+                .phases
+                .state_at(agent, self.now(), self.settings.episode_ms);
             let gate = gate(&state, &self.settings.gate);
-            (agent, PhaseView { state, gate, judgements_due: sample::view(self, agent) })
+            (
+                agent,
+                PhaseView {
+                    state,
+                    gate,
+                    judgements_due: sample::view(self, agent),
+                },
+            )
         });
-        let ages =
-            self.clusters.iter().filter_map(|(cluster, book)| Some((cluster.clone(), self.now().since_ms(book.facts.as_ref()?.echo))));
+        let ages = self.clusters.iter().filter_map(|(cluster, book)| {
+            Some((
+                cluster.clone(),
+                self.now().since_ms(book.facts.as_ref()?.echo),
+            ))
+        });
         CoordinatorStatus {
             now: self.now(),
             revision: self.revision(),
@@ -60,13 +78,31 @@ impl State {
     }
 
     fn lease_views(&self) -> Vec<LeaseView> {
-        let of_entries = self.open.iter().filter_map(|id| self.entries.get(id)).flat_map(|e| {
-            let held = e.scopes().into_iter().filter(|s| self.leases.is_held_by(s, e.id()));
-            held.filter_map(|s| self.leases.at(&s)).flat_map(|l| self.views_of(l)).collect::<Vec<_>>()
-        });
+        let of_entries = self
+            .open
+            .iter()
+            .filter_map(|id| self.entries.get(id))
+            .flat_map(|e| {
+                let held = e
+                    .scopes()
+                    .into_iter()
+                    .filter(|s| self.leases.is_held_by(s, e.id()));
+                held.filter_map(|s| self.leases.at(&s))
+                    .flat_map(|l| self.views_of(l))
+                    .collect::<Vec<_>>()
+            });
         let mut views: Vec<LeaseView> = of_entries.collect();
-        let foreign = self.leases.iter().map(|(_, l)| l).filter(|l| matches!(l.holder, Holder::Principal(_)));
-        views.extend(foreign.take(LEASES_SHOWN_MAX).flat_map(|l| self.views_of(l)).take(LEASES_SHOWN_MAX));
+        let foreign = self
+            .leases
+            .iter()
+            .map(|(_, l)| l)
+            .filter(|l| matches!(l.holder, Holder::Principal(_)));
+        views.extend(
+            foreign
+                .take(LEASES_SHOWN_MAX)
+                .flat_map(|l| self.views_of(l))
+                .take(LEASES_SHOWN_MAX),
+        );
         views.sort_by(|a, b| a.scope.cmp(&b.scope));
         // An entry with several scopes adds the same views once for each scope.
         views.dedup_by(|a, b| a.scope == b.scope);
@@ -76,7 +112,8 @@ impl State {
     /// Returns the lease of a scope, if it is held.
     #[must_use]
     pub fn lease(&self, scope: &Scope) -> Option<LeaseView> {
-        self.views_of(self.leases.at(scope)?).find(|view| view.scope == *scope)
+        self.views_of(self.leases.at(scope)?)
+            .find(|view| view.scope == *scope)
     }
 
     fn views_of(&self, lease: &Lease) -> impl Iterator<Item = LeaseView> {
@@ -134,7 +171,10 @@ impl State {
             return (Vec::new(), true);
         }
         let skip = (revision + 1 - first_kept) as usize;
-        (self.log.kept.iter().skip(skip).take(max).cloned().collect(), false)
+        (
+            self.log.kept.iter().skip(skip).take(max).cloned().collect(),
+            false,
+        )
     }
 
     /// Returns the number of answers that are kept for retries.

@@ -25,7 +25,10 @@ pub(crate) enum WaiterId {
     /// An entry of the ledger. It waits while its state is Queued.
     Entry(EntryId),
     /// A request of other automation. It waits as long as the client repeats it.
-    Request { principal: String, request: RequestId },
+    Request {
+        principal: String,
+        request: RequestId,
+    },
 }
 
 impl WaiterId {
@@ -69,9 +72,21 @@ pub(crate) struct Rank {
 impl Rank {
     const fn of(order: u64, waiter: &Waiter) -> Self {
         match (waiter.priority, waiter.starved) {
-            (0, _) => Self { band: 0, priority: 0, order },
-            (_, true) => Self { band: 1, priority: 0, order },
-            (priority, false) => Self { band: 2, priority, order },
+            (0, _) => Self {
+                band: 0,
+                priority: 0,
+                order,
+            },
+            (_, true) => Self {
+                band: 1,
+                priority: 0,
+                order,
+            },
+            (priority, false) => Self {
+                band: 2,
+                priority,
+                order,
+            },
         }
     }
 }
@@ -107,7 +122,10 @@ struct Stored {
 
 impl From<Stored> for WaitQueue {
     fn from(stored: Stored) -> Self {
-        let mut queue = Self { order: stored.order, ..Self::default() };
+        let mut queue = Self {
+            order: stored.order,
+            ..Self::default()
+        };
         for (order, waiter) in stored.waiters {
             queue.insert(order, waiter);
         }
@@ -125,7 +143,11 @@ impl WaitQueue {
     fn insert(&mut self, order: u64, waiter: Waiter) {
         let rank = Rank::of(order, &waiter);
         for scope in &waiter.scopes {
-            self.index.by_scope.entry(scope.clone()).or_default().insert(rank);
+            self.index
+                .by_scope
+                .entry(scope.clone())
+                .or_default()
+                .insert(rank);
             self.index.changed_scopes.insert(scope.clone());
         }
         if let Some(place) = waiter.place {
@@ -188,7 +210,9 @@ impl WaitQueue {
 
     /// Extends the place of a request that the client has repeated.
     pub(crate) fn renew_place(&mut self, asker: &WaiterId, lapses_at: Timestamp) {
-        let Some(order) = self.index.by_asker.get(asker).copied() else { return };
+        let Some(order) = self.index.by_asker.get(asker).copied() else {
+            return;
+        };
         if let Some(place) = self.waiters.get_mut(&order).and_then(|w| w.place.as_mut()) {
             self.index.lapses.remove(&(place.lapses_at, order));
             place.lapses_at = lapses_at;
@@ -207,7 +231,8 @@ impl WaitQueue {
 
     /// Returns true if the waiter is first in the queue of each of its scopes.
     pub(crate) fn is_first(&self, rank: Rank) -> bool {
-        self.get(rank).is_some_and(|w| w.scopes.iter().all(|s| self.head(s) == Some(rank)))
+        self.get(rank)
+            .is_some_and(|w| w.scopes.iter().all(|s| self.head(s) == Some(rank)))
     }
 
     pub(crate) fn is_first_asker(&self, asker: &WaiterId) -> bool {
@@ -221,22 +246,43 @@ impl WaitQueue {
 
     /// Returns how many waiters ahead of this one want one of its scopes.
     pub(crate) fn position(&self, asker: &WaiterId) -> u32 {
-        let (Some(rank), Some(waiter)) = (self.rank_of(asker), self.find(asker)) else { return 0 };
-        let ahead = waiter.scopes.iter().filter_map(|s| self.index.by_scope.get(s));
-        let ahead: BTreeSet<Rank> = ahead.flat_map(|ranks| ranks.range(..rank).take(POSITION_MAX)).copied().collect();
+        let (Some(rank), Some(waiter)) = (self.rank_of(asker), self.find(asker)) else {
+            return 0;
+        };
+        let ahead = waiter
+            .scopes
+            .iter()
+            .filter_map(|s| self.index.by_scope.get(s));
+        let ahead: BTreeSet<Rank> = ahead
+            .flat_map(|ranks| ranks.range(..rank).take(POSITION_MAX))
+            .copied()
+            .collect();
         ahead.len().min(POSITION_MAX) as u32
     }
 
     /// Returns the names of the waiters for a scope, in order.
     pub(crate) fn names(&self, scope: &Scope, max: usize) -> Vec<String> {
-        let ranks = self.index.by_scope.get(scope).into_iter().flatten().take(max);
-        ranks.filter_map(|rank| self.get(*rank)).map(|w| w.asker.name()).collect()
+        let ranks = self
+            .index
+            .by_scope
+            .get(scope)
+            .into_iter()
+            .flatten()
+            .take(max);
+        ranks
+            .filter_map(|rank| self.get(*rank))
+            .map(|w| w.asker.name())
+            .collect()
     }
 
     /// Returns the scopes that entries wait for. Entries also wait for other conditions, such as
     /// fresh facts, and any command may fulfil those.
     pub(crate) fn scopes_of_entries(&self) -> impl Iterator<Item = Scope> {
-        self.index.entries.iter().filter_map(|order| self.waiters.get(order)).flat_map(|w| w.scopes.iter().cloned())
+        self.index
+            .entries
+            .iter()
+            .filter_map(|order| self.waiters.get(order))
+            .flat_map(|w| w.scopes.iter().cloned())
     }
 
     /// Returns the scopes whose queue changed since the last call.
@@ -246,26 +292,52 @@ impl WaitQueue {
 
     /// Removes expired places, and marks waiters as starved, which moves them forward.
     pub(crate) fn expire(&mut self, now: Timestamp, starvation_ms: i64) {
-        while let Some((_, order)) = self.index.lapses.first().copied().filter(|(at, _)| *at <= now) {
+        while let Some((_, order)) = self
+            .index
+            .lapses
+            .first()
+            .copied()
+            .filter(|(at, _)| *at <= now)
+        {
             self.remove(order);
         }
-        while let Some((_, order)) = self.index.since.first().copied().filter(|(since, _)| since.plus_ms(starvation_ms) <= now) {
+        while let Some((_, order)) = self
+            .index
+            .since
+            .first()
+            .copied()
+            .filter(|(since, _)| since.plus_ms(starvation_ms) <= now)
+        {
             if let Some(waiter) = self.remove(order) {
-                self.insert(order, Waiter { starved: true, ..waiter });
+                self.insert(
+                    order,
+                    Waiter {
+                        starved: true,
+                        ..waiter
+                    },
+                );
             }
         }
     }
 
     /// Extends all places after a change of leader has moved the clock.
     pub(crate) fn postpone(&mut self, ms: i64) {
-        let askers: Vec<(WaiterId, Timestamp)> =
-            self.waiters.values().filter_map(|w| Some((w.asker.clone(), w.place?.lapses_at.plus_ms(ms)))).collect();
+        let askers: Vec<(WaiterId, Timestamp)> = self
+            .waiters
+            .values()
+            .filter_map(|w| Some((w.asker.clone(), w.place?.lapses_at.plus_ms(ms))))
+            .collect();
         for (asker, at) in askers {
             self.renew_place(&asker, at);
         }
     }
 
     pub(crate) fn index_is_consistent(&self) -> bool {
-        Self::from(Stored { waiters: self.waiters.clone(), order: self.order }).index == self.index
+        Self::from(Stored {
+            waiters: self.waiters.clone(),
+            order: self.order,
+        })
+        .index
+            == self.index
     }
 }

@@ -1,5 +1,5 @@
-//! Cancels entries whose action is allowed but will not be carried out, because the cluster would refuse it or the incident is over. The
-//! person who approved the action sees the reason at once.
+//! Cancels entries whose action is allowed but will not be carried out, because the cluster would
+//! refuse it or the incident is over. The person who approved the action sees the reason at once.
 
 use crate::level::RuleLevel;
 use crate::reply::Reply;
@@ -9,14 +9,26 @@ use picket_core::ids::{EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::{LimitRule, Violation};
 
-/// Cancels an unclaimed entry and records the reason. An actuator can withdraw only a permit, and only under the current epoch, because an
-/// actuator of an earlier epoch may have read an outdated target [M13].
-pub(crate) fn withdraw(state: &mut State, who: &Principal, id: &EntryId, actuator_epoch: u64, why: &str) -> Reply {
+/// Cancels an unclaimed entry and records the reason. An actuator can withdraw only a permit, and
+/// only under the current epoch, because an actuator of an earlier epoch may have read an outdated
+/// target [M13].
+pub(crate) fn withdraw(
+    state: &mut State,
+    who: &Principal,
+    id: &EntryId,
+    actuator_epoch: u64,
+    why: &str,
+) -> Reply {
     if state.rule_level() < RuleLevel::THIRD {
-        return Reply::refused(LimitRule::NotAllowed, "not all nodes of the coordinator know this command yet");
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            "not all nodes of the coordinator know this command yet",
+        );
     }
     let Some(entry) = state.entries.get(id) else {
-        return Reply::Refused { violations: vec![authority::unknown_entry(id)] };
+        return Reply::Refused {
+            violations: vec![authority::unknown_entry(id)],
+        };
     };
     let at = entry.view.state;
     let (rule, is_open) = match who {
@@ -24,13 +36,27 @@ pub(crate) fn withdraw(state: &mut State, who: &Principal, id: &EntryId, actuato
         _ => (LimitRule::NotNeeded, entry.is_before_claim()),
     };
     if !is_open {
-        return Reply::refused(LimitRule::NotAllowed, format!("{id} is {at:?}: there is nothing to withdraw"));
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            format!("{id} is {at:?}: there is nothing to withdraw"),
+        );
     }
-    let current = state.clusters.get(entry.cluster()).map_or(0, |book| book.actuator_epoch);
+    let current = state
+        .clusters
+        .get(entry.cluster())
+        .map_or(0, |book| book.actuator_epoch);
     if rule == LimitRule::NotPossible && actuator_epoch != current {
-        return Reply::refused(LimitRule::NotAllowed, format!("actuator epoch {actuator_epoch} is not the current one ({current})"));
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            format!("actuator epoch {actuator_epoch} is not the current one ({current})"),
+        );
     }
     let reason = Violation::new(rule, None, why);
-    let done = ledger::step_with(state, id, LedgerEvent::Cancel, |e| e.view.violations = vec![reason]);
-    done.map_or_else(|why| Reply::refused(LimitRule::NotAllowed, why.to_string()), |_| Reply::Done)
+    let done = ledger::step_with(state, id, LedgerEvent::Cancel, |e| {
+        e.view.violations = vec![reason]
+    });
+    done.map_or_else(
+        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
+        |_| Reply::Done,
+    )
 }

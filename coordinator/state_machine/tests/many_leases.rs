@@ -1,6 +1,9 @@
 //! Measures a state with a hundred thousand leases: how much memory the process needs, and how long
 //! another lease takes.
-#![allow(clippy::disallowed_methods, reason = "this test measures time; what is measured reads none")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "this test measures time; what is measured reads none"
+)]
 
 use picket_core::coordination::{Attributed, Command, Request};
 use picket_core::ids::{Principal, RequestId};
@@ -24,23 +27,50 @@ fn scope(n: usize) -> Scope {
 
 impl Client {
     fn new() -> Self {
-        Self { state: State::new(Settings::default()), said: 0 }
+        Self {
+            state: State::new(Settings::default()),
+            said: 0,
+        }
     }
 
     /// Sends a command, and confirms received answers now and then like a real client.
     fn send(&mut self, command: Command) -> Reply {
         self.said += 1;
-        let request =
-            |id: String, command| Attributed::new(Principal::Human("bench".into()), Request { request_id: RequestId(id), command });
+        let request = |id: String, command| {
+            Attributed::new(
+                Principal::Human("bench".into()),
+                Request {
+                    request_id: RequestId(id),
+                    command,
+                },
+            )
+        };
         if self.said.is_multiple_of(512) {
-            let requests = (self.said - 512..self.said).map(|n| RequestId(format!("r{n}"))).collect();
-            let _ = apply(&mut self.state, &request(format!("f{}", self.said), Command::ForgetAnswers { requests }), Timestamp(1_000));
+            let requests = (self.said - 512..self.said)
+                .map(|n| RequestId(format!("r{n}")))
+                .collect();
+            let _ = apply(
+                &mut self.state,
+                &request(
+                    format!("f{}", self.said),
+                    Command::ForgetAnswers { requests },
+                ),
+                Timestamp(1_000),
+            );
         }
-        apply(&mut self.state, &request(format!("r{}", self.said), command), Timestamp(1_000)).answer
+        apply(
+            &mut self.state,
+            &request(format!("r{}", self.said), command),
+            Timestamp(1_000),
+        )
+        .answer
     }
 
     fn take(&mut self, n: usize) -> FencingToken {
-        match self.send(Command::AcquireLease { scopes: vec![scope(n)], ttl_ms: 3_600_000 }) {
+        match self.send(Command::AcquireLease {
+            scopes: vec![scope(n)],
+            ttl_ms: 3_600_000,
+        }) {
             Reply::Leased { tokens, .. } => tokens[&scope(n)],
             other => panic!("{other:?}"),
         }
@@ -53,7 +83,13 @@ impl Client {
             let begun = Instant::now();
             for n in 0..CYCLES {
                 let token = client.take(LEASES + n);
-                assert_eq!(client.send(Command::ReleaseLease { scope: scope(LEASES + n), token }), Reply::Done);
+                assert_eq!(
+                    client.send(Command::ReleaseLease {
+                        scope: scope(LEASES + n),
+                        token
+                    }),
+                    Reply::Done
+                );
             }
             begun.elapsed()
         };
@@ -65,7 +101,11 @@ impl Client {
 fn peak_memory_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find(|l| l.starts_with("VmHWM:"))?;
-    line.split_whitespace().nth(1)?.parse::<u64>().ok().map(|kib| kib * 1024)
+    line.split_whitespace()
+        .nth(1)?
+        .parse::<u64>()
+        .ok()
+        .map(|kib| kib * 1024)
 }
 
 #[test]
@@ -78,13 +118,29 @@ fn scales_to_a_hundred_thousand_leases() {
     assert_eq!(client.state.status().leases_total, LEASES as u64);
     let among_many = client.cycle();
     let memory = peak_memory_bytes();
-    println!("{CYCLES} cycles: {empty:?} with no lease, {among_many:?} with {LEASES}; memory at most {memory:?} bytes");
+    println!(
+        "{CYCLES} cycles: {empty:?} with no lease, {among_many:?} with {LEASES}; memory at most \
+         {memory:?} bytes"
+    );
     // The trees are a few levels deeper and the caches less effective. A scan over all leases would
     // take hundreds of times as long.
-    assert!(among_many < empty * 8 + Duration::from_millis(20), "{among_many:?} against {empty:?}");
-    assert!(memory.is_none_or(|bytes| bytes < 200_000_000), "{memory:?} bytes");
+    assert!(
+        among_many < empty * 8 + Duration::from_millis(20),
+        "{among_many:?} against {empty:?}"
+    );
+    assert!(
+        memory.is_none_or(|bytes| bytes < 200_000_000),
+        "{memory:?} bytes"
+    );
     // After the TTL all leases expire.
-    let tick = Request { request_id: "t".into(), command: Command::Tick };
-    let _ = apply(&mut client.state, &Attributed::new(Principal::Node(1), tick), Timestamp(3_601_000));
+    let tick = Request {
+        request_id: "t".into(),
+        command: Command::Tick,
+    };
+    let _ = apply(
+        &mut client.state,
+        &Attributed::new(Principal::Node(1), tick),
+        Timestamp(3_601_000),
+    );
     assert_eq!(client.state.status().leases_total, 0);
 }

@@ -39,7 +39,11 @@ const SEEDS_MAX: u8 = 250;
 /// Faults that the random runs cannot find: their moves never approve another action than the one
 /// shown, no reading takes long to arrive, and most runs are shorter than the cooldown. The
 /// simulation of the whole mesh finds these faults.
-const NOT_BY_CHANCE: [Fault; 3] = [Fault::ApprovalOfAnotherDigest, Fault::FactsAgedByArrival, Fault::CooldownFromClaim];
+const NOT_BY_CHANCE: [Fault; 3] = [
+    Fault::ApprovalOfAnotherDigest,
+    Fault::FactsAgedByArrival,
+    Fault::CooldownFromClaim,
+];
 
 /// Number of bad ends that opens the breaker in runs that look for other faults.
 const FAILURES: u32 = 100;
@@ -50,7 +54,9 @@ struct Planted(#[allow(dead_code, reason = "held")] MutexGuard<'static, ()>);
 
 impl Planted {
     fn new(fault: Option<Fault>) -> Self {
-        let alone = ONE_AT_A_TIME.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let alone = ONE_AT_A_TIME
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner);
         plant(fault);
         Self(alone)
     }
@@ -66,18 +72,39 @@ impl Drop for Planted {
 /// number of bad ends that opens the breaker.
 fn run(seed: u8, breaker_failures: u32) -> Result<(), String> {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
-    let mut runner = TestRunner::new_with_rng(Config { failure_persistence: None, ..Config::default() }, rng);
-    let acts = prop::collection::vec(act(), 120).new_tree(&mut runner).unwrap().current();
+    let mut runner = TestRunner::new_with_rng(
+        Config {
+            failure_persistence: None,
+            ..Config::default()
+        },
+        rng,
+    );
+    let acts = prop::collection::vec(act(), 120)
+        .new_tree(&mut runner)
+        .unwrap()
+        .current();
     let run = AssertUnwindSafe(|| {
-        let limits = LimitRules { breaker_failures, ..LimitRules::default() };
-        let mut watched = CheckedWorld::new(World::with(Settings { limits, ..settings() }, Phase::Autonomous));
+        let limits = LimitRules {
+            breaker_failures,
+            ..LimitRules::default()
+        };
+        let mut watched = CheckedWorld::new(World::with(
+            Settings {
+                limits,
+                ..settings()
+            },
+            Phase::Autonomous,
+        ));
         for act in &with_pauses(acts) {
             watched.step(act);
         }
         watched.step(&Act::Snapshot);
     });
     catch_unwind(run).map_err(|why| {
-        let text = why.downcast_ref::<String>().cloned().or_else(|| why.downcast_ref::<&str>().map(|s| (*s).to_owned()));
+        let text = why
+            .downcast_ref::<String>()
+            .cloned()
+            .or_else(|| why.downcast_ref::<&str>().map(|s| (*s).to_owned()));
         text.unwrap_or_default()
     })
 }
@@ -88,7 +115,11 @@ fn seeds_until_found(fault: Fault) -> Option<(u8, String)> {
     let loud = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| {}));
     // A breaker that opens at the first bad end prevents most other actions.
-    let failures = if fault == Fault::BreakerClosesWithTime { 1 } else { FAILURES };
+    let failures = if fault == Fault::BreakerClosesWithTime {
+        1
+    } else {
+        FAILURES
+    };
     let found = (0..SEEDS_MAX).find_map(|seed| run(seed, failures).err().map(|why| (seed, why)));
     std::panic::set_hook(loud);
     found
@@ -97,9 +128,15 @@ fn seeds_until_found(fault: Fault) -> Option<(u8, String)> {
 #[test]
 fn random_runs_find_every_planted_fault() {
     let mut missed = Vec::new();
-    for fault in Fault::ALL.into_iter().filter(|fault| !NOT_BY_CHANCE.contains(fault)) {
+    for fault in Fault::ALL
+        .into_iter()
+        .filter(|fault| !NOT_BY_CHANCE.contains(fault))
+    {
         match seeds_until_found(fault) {
-            Some((seed, why)) => println!("{fault:?}: found by seed {seed}: {}", why.chars().take(160).collect::<String>()),
+            Some((seed, why)) => println!(
+                "{fault:?}: found by seed {seed}: {}",
+                why.chars().take(160).collect::<String>()
+            ),
             None => missed.push(fault),
         }
     }
@@ -110,7 +147,11 @@ fn random_runs_find_every_planted_fault() {
 fn random_runs_find_nothing_where_nothing_is_planted() {
     let _planted = Planted::new(None);
     for seed in 0..SEEDS_MAX {
-        assert_eq!(run(seed, if seed % 2 == 0 { 1 } else { FAILURES }), Ok(()), "seed {seed}");
+        assert_eq!(
+            run(seed, if seed % 2 == 0 { 1 } else { FAILURES }),
+            Ok(()),
+            "seed {seed}"
+        );
     }
 }
 
@@ -119,7 +160,13 @@ fn scope() -> Scope {
 }
 
 fn acquire(id: &str) -> Request {
-    Request { request_id: id.into(), command: Command::AcquireLease { scopes: vec![scope()], ttl_ms: 10_000 } }
+    Request {
+        request_id: id.into(),
+        command: Command::AcquireLease {
+            scopes: vec![scope()],
+            ttl_ms: 10_000,
+        },
+    }
 }
 
 fn send(state: &mut State, who: &Principal, request: Request, w: &World) -> Reply {
@@ -131,7 +178,9 @@ fn reread(state: &State) -> State {
 }
 
 fn token(reply: &Reply) -> FencingToken {
-    let Reply::Leased { tokens, .. } = reply else { panic!("{reply:?}") };
+    let Reply::Leased { tokens, .. } = reply else {
+        panic!("{reply:?}")
+    };
     tokens[&scope()]
 }
 
@@ -147,14 +196,23 @@ fn fault_occurs(fault: Fault) -> bool {
             send(
                 &mut other,
                 &human(),
-                Request { request_id: "b".into(), command: Command::ReleaseLease { scope: scope(), token: first } },
+                Request {
+                    request_id: "b".into(),
+                    command: Command::ReleaseLease {
+                        scope: scope(),
+                        token: first,
+                    },
+                },
                 &w,
             );
             token(&send(&mut other, &human(), acquire("c"), &w)) <= first
         }
         Fault::ClockOfThisNode => {
             let mut other = reread(&w.state);
-            let tick = Request { request_id: "t".into(), command: Command::Tick };
+            let tick = Request {
+                request_id: "t".into(),
+                command: Command::Tick,
+            };
             send(&mut other, &Principal::Node(1), tick.clone(), &w);
             send(&mut w.state.clone(), &Principal::Node(1), tick.clone(), &w);
             let mut state = w.state.clone();
@@ -174,23 +232,50 @@ fn fault_occurs(fault: Fault) -> bool {
         Fault::ExpiryByDeposed => {
             let mut state = w.state.clone();
             let lead = |term| Some(Proposer { node: 1, term });
-            let first = Attributed { proposer: lead(2), ..Attributed::new(human(), acquire("a")) };
+            let first = Attributed {
+                proposer: lead(2),
+                ..Attributed::new(human(), acquire("a"))
+            };
             let _ = apply(&mut state, &first, w.now);
-            let tick = Request { request_id: "late".into(), command: Command::Tick };
-            let late = Attributed { proposer: lead(1), ..Attributed::new(Principal::Node(2), tick) };
+            let tick = Request {
+                request_id: "late".into(),
+                command: Command::Tick,
+            };
+            let late = Attributed {
+                proposer: lead(1),
+                ..Attributed::new(Principal::Node(2), tick)
+            };
             let _ = apply(&mut state, &late, w.now.plus_ms(60_000));
             state.lease(&scope()).is_none()
         }
         Fault::BudgetOutsideCommand => {
-            w.facts.services.get_mut(&service("pay", 9)).unwrap().disrupted_by_others = 15;
+            w.facts
+                .services
+                .get_mut(&service("pay", 9))
+                .unwrap()
+                .disrupted_by_others = 15;
             w.read();
             w.permitted(limit(service("shop", 1)));
             // The permit above used the last pod of the budget. The checks of `World::send` would
             // stop the test at the next proposal.
             let mut state = w.state.clone();
-            let proposal = picket_core::proposal::Proposal { id: "over".into(), evidence_echo: w.now, ..resize(service("pay", 1)) };
+            let proposal = picket_core::proposal::Proposal {
+                id: "over".into(),
+                evidence_echo: w.now,
+                ..resize(service("pay", 1))
+            };
             let agent = Principal::Agent(proposal.agent);
-            send(&mut state, &agent, Request { request_id: "over".into(), command: Command::Propose { proposal: Box::new(proposal) } }, &w);
+            send(
+                &mut state,
+                &agent,
+                Request {
+                    request_id: "over".into(),
+                    command: Command::Propose {
+                        proposal: Box::new(proposal),
+                    },
+                },
+                &w,
+            );
             !check(&state).is_empty()
         }
         Fault::StaleRead => {
@@ -203,8 +288,20 @@ fn fault_occurs(fault: Fault) -> bool {
             w.grade(&id, recovered());
             let mut state = w.state.clone();
             let no_effect = picket_core::outcome::Report::NoEffect { why: "late".into() };
-            let report = Command::Report { entry: id, actuator_epoch: w.actuator, report: no_effect };
-            send(&mut state, &actuator(), Request { request_id: "late".into(), command: report }, &w);
+            let report = Command::Report {
+                entry: id,
+                actuator_epoch: w.actuator,
+                report: no_effect,
+            };
+            send(
+                &mut state,
+                &actuator(),
+                Request {
+                    request_id: "late".into(),
+                    command: report,
+                },
+                &w,
+            );
             !check(&state).is_empty()
         }
         Fault::ClaimWithoutStopEpoch => {
@@ -213,32 +310,98 @@ fn fault_occurs(fault: Fault) -> bool {
             let child = w.entry(&id).child.unwrap();
             let claim = w.claim_of(&child);
             let mut state = w.state.clone();
-            send(&mut state, &human(), Request { request_id: "stop".into(), command: Command::Stop { keep_undos: false } }, &w);
-            let claimed = send(&mut state, &actuator(), Request { request_id: "late".into(), command: Command::Claim { claim } }, &w);
+            send(
+                &mut state,
+                &human(),
+                Request {
+                    request_id: "stop".into(),
+                    command: Command::Stop { keep_undos: false },
+                },
+                &w,
+            );
+            let claimed = send(
+                &mut state,
+                &actuator(),
+                Request {
+                    request_id: "late".into(),
+                    command: Command::Claim { claim },
+                },
+                &w,
+            );
             matches!(claimed, Reply::Claimed { .. })
         }
         Fault::OldPermitAfterRestore => {
             let id = w.permitted(limit(service("shop", 1)));
             let mut claim = w.claim_of(&id);
-            let mut state = reread(&w.state).restore(&RestoreOrder { by: human(), restore_epoch: 1, at: w.now }).unwrap();
-            let mut register =
-                |who: &Principal| match send(&mut state, who, Request { request_id: "again".into(), command: Command::Register }, &w) {
-                    Reply::Epoch { epoch } => epoch,
-                    other => panic!("{other:?}"),
-                };
+            let mut state = reread(&w.state)
+                .restore(&RestoreOrder {
+                    by: human(),
+                    restore_epoch: 1,
+                    at: w.now,
+                })
+                .unwrap();
+            let mut register = |who: &Principal| match send(
+                &mut state,
+                who,
+                Request {
+                    request_id: "again".into(),
+                    command: Command::Register,
+                },
+                &w,
+            ) {
+                Reply::Epoch { epoch } => epoch,
+                other => panic!("{other:?}"),
+            };
             claim.actuator_epoch = register(&actuator());
             let observer_epoch = register(&observer());
-            let later = World { now: w.now.plus_ms(1), ..World::new() };
-            let facts = picket_core::facts::ClusterFacts { observer_epoch, seq: 1, echo: later.now, ..facts() };
-            let post = Command::PostFacts { facts: Box::new(facts) };
-            assert_eq!(send(&mut state, &observer(), Request { request_id: "f".into(), command: post }, &later), Reply::Done);
-            let claimed = send(&mut state, &actuator(), Request { request_id: "late".into(), command: Command::Claim { claim } }, &later);
+            let later = World {
+                now: w.now.plus_ms(1),
+                ..World::new()
+            };
+            let facts = picket_core::facts::ClusterFacts {
+                observer_epoch,
+                seq: 1,
+                echo: later.now,
+                ..facts()
+            };
+            let post = Command::PostFacts {
+                facts: Box::new(facts),
+            };
+            assert_eq!(
+                send(
+                    &mut state,
+                    &observer(),
+                    Request {
+                        request_id: "f".into(),
+                        command: post
+                    },
+                    &later
+                ),
+                Reply::Done
+            );
+            let claimed = send(
+                &mut state,
+                &actuator(),
+                Request {
+                    request_id: "late".into(),
+                    command: Command::Claim { claim },
+                },
+                &later,
+            );
             matches!(claimed, Reply::Claimed { .. })
         }
         Fault::LeaseGrantedWhileHeld => {
             let mut state = w.state.clone();
             send(&mut state, &human(), acquire("a"), &w);
-            matches!(send(&mut state, &Principal::Human("other".into()), acquire("a"), &w), Reply::Leased { .. })
+            matches!(
+                send(
+                    &mut state,
+                    &Principal::Human("other".into()),
+                    acquire("a"),
+                    &w
+                ),
+                Reply::Leased { .. }
+            )
         }
         Fault::TokenNotRaised => {
             let mut state = w.state.clone();
@@ -246,7 +409,13 @@ fn fault_occurs(fault: Fault) -> bool {
             send(
                 &mut state,
                 &human(),
-                Request { request_id: "b".into(), command: Command::ReleaseLease { scope: scope(), token: first } },
+                Request {
+                    request_id: "b".into(),
+                    command: Command::ReleaseLease {
+                        scope: scope(),
+                        token: first,
+                    },
+                },
                 &w,
             );
             token(&send(&mut state, &human(), acquire("c"), &w)) <= first
@@ -267,15 +436,40 @@ fn fault_occurs(fault: Fault) -> bool {
             let id = w.permitted(limit(service("shop", 1)));
             w.claim(&id);
             let mut state = w.state.clone();
-            let deadline = World { now: w.now.plus_ms(90_000), ..World::new() };
-            send(&mut state, &Principal::Node(1), Request { request_id: "t".into(), command: Command::Tick }, &deadline);
-            let resolve = Command::Resolve { entry: id, resolution: Resolution::Failed };
-            send(&mut state, &human(), Request { request_id: "resolve".into(), command: resolve }, &deadline);
+            let deadline = World {
+                now: w.now.plus_ms(90_000),
+                ..World::new()
+            };
+            send(
+                &mut state,
+                &Principal::Node(1),
+                Request {
+                    request_id: "t".into(),
+                    command: Command::Tick,
+                },
+                &deadline,
+            );
+            let resolve = Command::Resolve {
+                entry: id,
+                resolution: Resolution::Failed,
+            };
+            send(
+                &mut state,
+                &human(),
+                Request {
+                    request_id: "resolve".into(),
+                    command: resolve,
+                },
+                &deadline,
+            );
             state.status().leases.is_empty()
         }
         Fault::UndoAnewOnOldFacts => {
             let id = w.done(limit(service("shop", 1)));
-            w.grade(&id, picket_core::outcome::Outcome::Inconclusive { why: String::new() });
+            w.grade(
+                &id,
+                picket_core::outcome::Outcome::Inconclusive { why: String::new() },
+            );
             w.undo(&id) == Reply::Done
         }
         Fault::JournalOnlyListed => {
@@ -283,24 +477,77 @@ fn fault_occurs(fault: Fault) -> bool {
             let backup = reread(&w.state);
             w.claim(&id);
             let acts = vec![w.journaled(&id, Some(applied()))];
-            let mut state = backup.restore(&RestoreOrder { by: human(), restore_epoch: 1, at: w.now }).unwrap();
-            let register = Request { request_id: "again".into(), command: Command::Register };
-            let Reply::Epoch { epoch } = send(&mut state, &actuator(), register, &w) else { panic!() };
-            let upload = Command::UploadJournal { actuator_epoch: epoch, acts, last: true };
-            send(&mut state, &actuator(), Request { request_id: "u".into(), command: upload }, &w);
+            let mut state = backup
+                .restore(&RestoreOrder {
+                    by: human(),
+                    restore_epoch: 1,
+                    at: w.now,
+                })
+                .unwrap();
+            let register = Request {
+                request_id: "again".into(),
+                command: Command::Register,
+            };
+            let Reply::Epoch { epoch } = send(&mut state, &actuator(), register, &w) else {
+                panic!()
+            };
+            let upload = Command::UploadJournal {
+                actuator_epoch: epoch,
+                acts,
+                last: true,
+            };
+            send(
+                &mut state,
+                &actuator(),
+                Request {
+                    request_id: "u".into(),
+                    command: upload,
+                },
+                &w,
+            );
             !state.entry(&id).unwrap().paging
         }
         Fault::FreezeOnlyAtProposal => {
             let id = w.permitted(limit(service("shop", 1)));
-            let when = FreezeTime::Between { from: w.now, until: w.now.plus_ms(10_000) };
-            let freeze = Freeze { cluster: None, namespace: None, when, except: vec![], why: "quiet".into() };
-            let policy = Policy { version: 1, freezes: vec![freeze], ..w.state.policy() };
-            assert_eq!(w.send(&human(), Command::SetPolicy { policy: Box::new(policy) }), Reply::Done);
+            let when = FreezeTime::Between {
+                from: w.now,
+                until: w.now.plus_ms(10_000),
+            };
+            let freeze = Freeze {
+                cluster: None,
+                namespace: None,
+                when,
+                except: vec![],
+                why: "quiet".into(),
+            };
+            let policy = Policy {
+                version: 1,
+                freezes: vec![freeze],
+                ..w.state.policy()
+            };
+            assert_eq!(
+                w.send(
+                    &human(),
+                    Command::SetPolicy {
+                        policy: Box::new(policy)
+                    }
+                ),
+                Reply::Done
+            );
             w.try_claim(w.claim_of(&id)).is_ok()
         }
         Fault::BreakerClosesWithTime => {
-            let limits = LimitRules { breaker_failures: 1, ..LimitRules::default() };
-            w = World::with(Settings { limits, ..settings() }, Phase::Autonomous);
+            let limits = LimitRules {
+                breaker_failures: 1,
+                ..LimitRules::default()
+            };
+            w = World::with(
+                Settings {
+                    limits,
+                    ..settings()
+                },
+                Phase::Autonomous,
+            );
             let id = w.done(restart(service("shop", 1)));
             w.grade(&id, regressed());
             w.after_ms(61_000);
@@ -311,11 +558,27 @@ fn fault_occurs(fault: Fault) -> bool {
             w = World::with(settings(), Phase::Assist);
             let (entry, _) = w.propose(limit(service("shop", 1)));
             let (digest, stop_epoch) = (Digest::of(b"another"), w.stop_epoch());
-            w.send(&human(), Command::Approve { entry, digest, stop_epoch }) == Reply::Done
+            w.send(
+                &human(),
+                Command::Approve {
+                    entry,
+                    digest,
+                    stop_epoch,
+                },
+            ) == Reply::Done
         }
         Fault::CooldownFromClaim => {
-            let limits = LimitRules { cooldown_ms: 10_000, ..LimitRules::default() };
-            w = World::with(Settings { limits, ..settings() }, Phase::Autonomous);
+            let limits = LimitRules {
+                cooldown_ms: 10_000,
+                ..LimitRules::default()
+            };
+            w = World::with(
+                Settings {
+                    limits,
+                    ..settings()
+                },
+                Phase::Autonomous,
+            );
             let id = w.done(limit(service("shop", 1)));
             w.after_ms(11_000);
             w.grade(&id, recovered());
@@ -325,8 +588,16 @@ fn fault_occurs(fault: Fault) -> bool {
         Fault::FactsAgedByArrival => {
             let read = w.facts.clone();
             w.after_ms(8_000);
-            let late = ClusterFacts { seq: read.seq + 1, ..read };
-            w.send(&observer(), Command::PostFacts { facts: Box::new(late) });
+            let late = ClusterFacts {
+                seq: read.seq + 1,
+                ..read
+            };
+            w.send(
+                &observer(),
+                Command::PostFacts {
+                    facts: Box::new(late),
+                },
+            );
             w.after_ms(8_000);
             matches!(w.propose(limit(service("shop", 1))).1, Ruling::Permitted)
         }
@@ -344,10 +615,23 @@ fn fault_occurs(fault: Fault) -> bool {
             let id = w.permitted(limit(service("shop", 1)));
             w.facts.services.get_mut(&service("shop", 1)).unwrap().guard = Guard::ClusterDns;
             w.read();
-            let claim = Command::Claim { claim: w.claim_of(&id) };
+            let claim = Command::Claim {
+                claim: w.claim_of(&id),
+            };
             // The checks of `World::send` would stop the test here.
             let mut state = w.state.clone();
-            matches!(send(&mut state, &actuator(), Request { request_id: "claim".into(), command: claim }, &w), Reply::Claimed { .. })
+            matches!(
+                send(
+                    &mut state,
+                    &actuator(),
+                    Request {
+                        request_id: "claim".into(),
+                        command: claim
+                    },
+                    &w
+                ),
+                Reply::Claimed { .. }
+            )
         }
     }
 }

@@ -22,12 +22,32 @@ fn link(group: &Group, principal: &Principal, from: u64, to: u64, settings: &str
     link_by(&group.addresses, group, principal, from, to, settings)
 }
 
-fn link_by(addresses: &BTreeMap<u64, String>, group: &Group, principal: &Principal, from: u64, to: u64, settings: &str) -> Link {
+fn link_by(
+    addresses: &BTreeMap<u64, String>,
+    group: &Group,
+    principal: &Principal,
+    from: u64,
+    to: u64,
+    settings: &str,
+) -> Link {
     let identity = Identity::read(&group.pki(), principal).unwrap();
     let settings = settings.to_owned();
-    let greeting = move |to| (call_kind::GREET, postcard::to_stdvec(&Greeting { from, to, settings: settings.clone() }).unwrap());
+    let greeting = move |to| {
+        (
+            call_kind::GREET,
+            postcard::to_stdvec(&Greeting {
+                from,
+                to,
+                settings: settings.clone(),
+            })
+            .unwrap(),
+        )
+    };
     let addresses = AddressBook::new(addresses).unwrap();
-    Link::new(to, Arc::new(Dialer::new(&identity, addresses, Arc::new(greeting)).unwrap()))
+    Link::new(
+        to,
+        Arc::new(Dialer::new(&identity, addresses, Arc::new(greeting)).unwrap()),
+    )
 }
 
 fn refused(connected: Result<Arc<Connection>, CallError>) -> String {
@@ -42,13 +62,28 @@ fn refused(connected: Result<Arc<Connection>, CallError>) -> String {
 async fn node_connections_require_matching_identity_and_settings() {
     let group = Group::start().await;
     let agent = Principal::Agent(AgentKind::Sre);
-    for outsider in [&agent, &Principal::Human("test".into()), &Principal::Actuator("east".into())] {
+    for outsider in [
+        &agent,
+        &Principal::Human("test".into()),
+        &Principal::Actuator("east".into()),
+    ] {
         let why = refused(link(&group, outsider, 2, 1, "").connection().await);
-        assert!(why.contains("for nodes of the coordinator"), "{outsider}: {why}");
+        assert!(
+            why.contains("for nodes of the coordinator"),
+            "{outsider}: {why}"
+        );
     }
-    let why = refused(link(&group, &Principal::Node(2), 3, 1, "").connection().await);
+    let why = refused(
+        link(&group, &Principal::Node(2), 3, 1, "")
+            .connection()
+            .await,
+    );
     assert!(why.contains("the certificate belongs to node 2"), "{why}");
-    let why = refused(link(&group, &Principal::Node(2), 2, 1, "other").connection().await);
+    let why = refused(
+        link(&group, &Principal::Node(2), 2, 1, "other")
+            .connection()
+            .await,
+    );
     assert!(why.contains("different settings"), "{why}");
     // The server at the address of node 1 must present the certificate of node 1.
     let mut elsewhere = group.addresses.clone();
@@ -72,11 +107,18 @@ async fn invalid_greeting_closes_only_that_connection() {
         &[9, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, call_kind::APPEND],
         &[9, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, call_kind::GREET],
     ] {
-        let stream = tokio::net::TcpStream::connect(&group.addresses[&1]).await.unwrap();
-        let mut stream = tls.connect("node-1.picket".try_into().unwrap(), stream).await.unwrap();
+        let stream = tokio::net::TcpStream::connect(&group.addresses[&1])
+            .await
+            .unwrap();
+        let mut stream = tls
+            .connect("node-1.picket".try_into().unwrap(), stream)
+            .await
+            .unwrap();
         stream.write_all(bytes).await.unwrap();
         let mut rest = Vec::new();
-        let ended = tokio::time::timeout(DEADLINE, stream.read_to_end(&mut rest)).await.unwrap();
+        let ended = tokio::time::timeout(DEADLINE, stream.read_to_end(&mut rest))
+            .await
+            .unwrap();
         assert!(ended.is_err() || rest.len() < 1_000, "{bytes:?}: {rest:?}");
     }
     lease(&group.human(&[1]), "r", "a").await.unwrap();
@@ -88,23 +130,41 @@ async fn callers_cannot_impersonate_others() {
     let leader = group.leader().await;
     let base = format!("https://{}", group.addresses[&leader]);
     let agent = Principal::Agent(AgentKind::Sre);
-    let stop = Request { request_id: "evil".into(), command: Command::Stop { keep_undos: false } };
+    let stop = Request {
+        request_id: "evil".into(),
+        command: Command::Stop { keep_undos: false },
+    };
     // A principal named in the message has no effect.
     let mut body = serde_json::to_value(&stop).unwrap();
     body["principal"] = serde_json::json!({"human": "test"});
-    let answer = http_client(&group.pki(), &agent).post(format!("{base}/v1/submit")).json(&body).send().await.unwrap();
+    let answer = http_client(&group.pki(), &agent)
+        .post(format!("{base}/v1/submit"))
+        .json(&body)
+        .send()
+        .await
+        .unwrap();
     if answer.status().is_success() {
         let answer: Answer = answer.json().await.unwrap();
         assert!(matches!(answer, Answer::Refused { .. }), "{answer:?}");
     }
     // Forwarding by a follower preserves the principal.
     for id in 1..=3 {
-        let refused = group.client(&agent, &[id]).submit(format!("stop-{id}").into(), Command::Stop { keep_undos: false }).await.unwrap();
+        let refused = group
+            .client(&agent, &[id])
+            .submit(
+                format!("stop-{id}").into(),
+                Command::Stop { keep_undos: false },
+            )
+            .await
+            .unwrap();
         assert!(matches!(refused, Answer::Refused { .. }), "{refused:?}");
     }
     let client = group.human(&[1, 2, 3]);
     assert!(!client.status().await.unwrap().stop.set);
-    client.submit("stop".into(), Command::Stop { keep_undos: false }).await.unwrap();
+    client
+        .submit("stop".into(), Command::Stop { keep_undos: false })
+        .await
+        .unwrap();
     assert!(client.status().await.unwrap().stop.set);
 }
 
@@ -114,8 +174,14 @@ async fn permits_are_shown_to_actuators_only() {
     let entry = EntryId::from("act-1");
     let human = group.human(&[1, 2, 3]).permit(&entry).await;
     assert!(matches!(human, Err(PortError::Refused { .. })), "{human:?}");
-    let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]).permit(&entry).await;
-    assert!(matches!(actuator, Err(PortError::NotFound { .. })), "{actuator:?}");
+    let actuator = group
+        .client(&Principal::Actuator("east".into()), &[1, 2, 3])
+        .permit(&entry)
+        .await;
+    assert!(
+        matches!(actuator, Err(PortError::NotFound { .. })),
+        "{actuator:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -127,7 +193,10 @@ async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
     // The client presents a certificate of another CA.
     let outsider = group.client_with(other.path(), &human, &[1, 2, 3], 5_000);
     let refused = outsider.submit("r".into(), acquire("a")).await;
-    assert!(matches!(refused, Err(PortError::Refused { .. })), "{refused:?}");
+    assert!(
+        matches!(refused, Err(PortError::Refused { .. })),
+        "{refused:?}"
+    );
     // The client trusts only the other CA.
     let http = http_client(other.path(), &human);
     let url = format!("https://{}/healthz", group.addresses[&1]);
@@ -137,16 +206,25 @@ async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
     let ca = std::fs::read(group.pki().join("ca.pem")).unwrap();
     let ca = <rustls::pki_types::CertificateDer<'_> as rustls::pki_types::pem::PemObject>::from_pem_slice(&ca).unwrap();
     roots.add(ca).unwrap();
-    let tls = rustls::ClientConfig::builder_with_provider(std::sync::Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    let anonymous = reqwest::Client::builder().use_preconfigured_tls(tls).no_proxy().build().unwrap();
+    let tls = rustls::ClientConfig::builder_with_provider(std::sync::Arc::new(
+        rustls::crypto::ring::default_provider(),
+    ))
+    .with_safe_default_protocol_versions()
+    .unwrap()
+    .with_root_certificates(roots)
+    .with_no_client_auth();
+    let anonymous = reqwest::Client::builder()
+        .use_preconfigured_tls(tls)
+        .no_proxy()
+        .build()
+        .unwrap();
     assert!(anonymous.get(&url).send().await.is_err());
     // The same request succeeds with a valid certificate.
     let good = http_client(&group.pki(), &human);
-    assert_eq!(good.get(&url).send().await.unwrap().text().await.unwrap(), "ok");
+    assert_eq!(
+        good.get(&url).send().await.unwrap().text().await.unwrap(),
+        "ok"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -156,10 +234,30 @@ async fn malformed_and_oversized_requests_are_refused_and_harm_nothing() {
     let url = format!("https://{}/v1/submit", group.addresses[&1]);
     let status = |answer: reqwest::Response| answer.status().as_u16();
     assert_eq!(status(http.post(&url).body("{").send().await.unwrap()), 400);
-    assert_eq!(status(http.post(&url).body(r#"{"request_id":"a","command":{"command":"fly"}}"#).send().await.unwrap()), 400);
+    assert_eq!(
+        status(
+            http.post(&url)
+                .body(r#"{"request_id":"a","command":{"command":"fly"}}"#)
+                .send()
+                .await
+                .unwrap()
+        ),
+        400
+    );
     let long = http.post(&url).body(vec![b'x'; (1 << 20) + 1]).send().await;
     assert!(long.is_err() || status(long.unwrap()) == 413);
-    assert_eq!(status(http.get(format!("https://{}/v1/watch?revision=x", group.addresses[&1])).send().await.unwrap()), 400);
+    assert_eq!(
+        status(
+            http.get(format!(
+                "https://{}/v1/watch?revision=x",
+                group.addresses[&1]
+            ))
+            .send()
+            .await
+            .unwrap()
+        ),
+        400
+    );
     lease(&group.human(&[1]), "r", "a").await.unwrap();
 }
 

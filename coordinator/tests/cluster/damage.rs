@@ -7,8 +7,13 @@ use std::io::Write as _;
 use std::path::PathBuf;
 
 fn newest_segment(group: &Group, id: u64) -> PathBuf {
-    let files = fs::read_dir(group.data(id)).unwrap().map(|f| f.unwrap().path());
-    files.filter(|p| p.extension().is_some_and(|e| e == "log")).max().unwrap()
+    let files = fs::read_dir(group.data(id))
+        .unwrap()
+        .map(|f| f.unwrap().path());
+    files
+        .filter(|p| p.extension().is_some_and(|e| e == "log"))
+        .max()
+        .unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -20,10 +25,22 @@ async fn a_torn_write_is_cut_off_and_the_node_joins_again() {
     let path = newest_segment(&group, 2);
     // Append an incomplete record.
     let head = fs::read(&path).unwrap()[..30].to_vec();
-    OpenOptions::new().append(true).open(&path).unwrap().write_all(&head).unwrap();
+    OpenOptions::new()
+        .append(true)
+        .open(&path)
+        .unwrap()
+        .write_all(&head)
+        .unwrap();
     group.restart(2).await.unwrap();
     let status = group.human(&[2]).status().await.unwrap();
-    assert_eq!(status.leases.iter().find(|l| l.scope == scope("a")).map(|l| l.token), Some(token));
+    assert_eq!(
+        status
+            .leases
+            .iter()
+            .find(|l| l.scope == scope("a"))
+            .map(|l| l.token),
+        Some(token)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,7 +48,9 @@ async fn damage_in_the_middle_of_the_log_keeps_the_node_from_starting() {
     let mut group = Group::start().await;
     let client = group.human(&[1, 2, 3]);
     for n in 0..5 {
-        lease(&client, &format!("r{n}"), &format!("scope-{n}")).await.unwrap();
+        lease(&client, &format!("r{n}"), &format!("scope-{n}"))
+            .await
+            .unwrap();
     }
     group.stop(3).await;
     let path = newest_segment(&group, 3);
@@ -39,8 +58,12 @@ async fn damage_in_the_middle_of_the_log_keeps_the_node_from_starting() {
     bytes[45] ^= 1;
     fs::write(&path, &bytes).unwrap();
     let error = group.restart(3).await.unwrap_err().to_string();
-    assert!(error.contains(&path.display().to_string()) && error.contains("at byte 0"), "{error}");
-    // The other two nodes keep serving. With an empty data directory, the node catches up from them.
+    assert!(
+        error.contains(&path.display().to_string()) && error.contains("at byte 0"),
+        "{error}"
+    );
+    // The other two nodes keep serving. With an empty data directory, the node catches up from
+    // them.
     lease(&client, "r9", "scope-9").await.unwrap();
     fs::remove_dir_all(group.data(3)).unwrap();
     group.restart(3).await.unwrap();

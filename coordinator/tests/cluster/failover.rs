@@ -22,8 +22,16 @@ async fn writes_through_any_node_are_visible_on_all() {
         last = Some(token);
         for reader in 1..=3 {
             let status = group.human(&[reader]).status().await.unwrap();
-            let seen = status.leases.iter().find(|l| l.scope == scope("a")).map(|l| (l.token, l.holder.clone()));
-            assert_eq!(seen, Some((token, "human:test".to_owned())), "written via {id}, read via {reader}");
+            let seen = status
+                .leases
+                .iter()
+                .find(|l| l.scope == scope("a"))
+                .map(|l| (l.token, l.holder.clone()));
+            assert_eq!(
+                seen,
+                Some((token, "human:test".to_owned())),
+                "written via {id}, read via {reader}"
+            );
             assert!(status.leader.is_some() && status.demonstration);
         }
         release(&client, &format!("release-{request}"), "a", token).await;
@@ -37,16 +45,28 @@ async fn a_dead_leader_is_replaced_and_a_retry_gets_the_first_answer() {
     let first = client.submit("r1".into(), acquire("a")).await.unwrap();
     let dead = group.leader().await;
     group.stop(dead).await;
-    assert_eq!(client.submit("r1".into(), acquire("a")).await.unwrap(), first);
+    assert_eq!(
+        client.submit("r1".into(), acquire("a")).await.unwrap(),
+        first
+    );
     assert_ne!(group.leader().await, dead);
-    let Answer::Leased { tokens, .. } = &first else { panic!("{first:?}") };
+    let Answer::Leased { tokens, .. } = &first else {
+        panic!("{first:?}")
+    };
     release(&client, "r2", "a", tokens[&scope("a")]).await;
     let next = lease(&client, "r3", "a").await.unwrap();
     assert!(next > tokens[&scope("a")]);
     // The old leader returns as a follower and catches up.
     group.restart(dead).await.unwrap();
     let status = group.human(&[dead]).status().await.unwrap();
-    assert_eq!(status.leases.iter().find(|l| l.scope == scope("a")).map(|l| l.token), Some(next));
+    assert_eq!(
+        status
+            .leases
+            .iter()
+            .find(|l| l.scope == scope("a"))
+            .map(|l| l.token),
+        Some(next)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -58,7 +78,10 @@ async fn commands_are_applied_once_across_failovers() {
         for n in 0..30 {
             let token = lease(&client, &format!("take-{n}"), "a").await.unwrap();
             // A retry gets the same answer, even from a new leader.
-            assert_eq!(lease(&client, &format!("take-{n}"), "a").await.unwrap(), token);
+            assert_eq!(
+                lease(&client, &format!("take-{n}"), "a").await.unwrap(),
+                token
+            );
             release(&client, &format!("give-{n}"), "a", token).await;
             tokens.push(token);
         }
@@ -81,37 +104,80 @@ async fn without_a_quorum_reads_and_commands_fail_in_time() {
     for id in (1..=3).filter(|id| *id != survivor) {
         group.stop(id).await;
     }
-    let client = group.client_with(&group.pki(), &Principal::Human("test".into()), &[survivor], 3_000);
+    let client = group.client_with(
+        &group.pki(),
+        &Principal::Human("test".into()),
+        &[survivor],
+        3_000,
+    );
     let begun = Instant::now();
-    assert!(matches!(client.status().await, Err(PortError::Unavailable { .. } | PortError::Timeout { .. })));
+    assert!(matches!(
+        client.status().await,
+        Err(PortError::Unavailable { .. } | PortError::Timeout { .. })
+    ));
     let submitted = client.submit("r".into(), acquire("a")).await;
-    assert!(matches!(submitted, Err(PortError::Unavailable { .. } | PortError::Timeout { .. })), "{submitted:?}");
-    assert!(begun.elapsed() < Duration::from_secs(15), "{:?}", begun.elapsed());
+    assert!(
+        matches!(
+            submitted,
+            Err(PortError::Unavailable { .. } | PortError::Timeout { .. })
+        ),
+        "{submitted:?}"
+    );
+    assert!(
+        begun.elapsed() < Duration::from_secs(15),
+        "{:?}",
+        begun.elapsed()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lagging_node_catches_up_from_a_snapshot() {
-    let mut group = Group::start_with(RaftTimers { snapshot_every: 20, entries_kept: 2, ..test_timers() }).await;
+    let mut group = Group::start_with(RaftTimers {
+        snapshot_every: 20,
+        entries_kept: 2,
+        ..test_timers()
+    })
+    .await;
     let away = (1..=3).find(|id| *id != 1).unwrap();
     let client = group.human(&[1, 2, 3]);
     lease(&client, "before", "before").await.unwrap();
     group.stop(away).await;
     for n in 0..60 {
-        lease(&client, &format!("r{n}"), &format!("scope-{n}")).await.unwrap();
+        lease(&client, &format!("r{n}"), &format!("scope-{n}"))
+            .await
+            .unwrap();
     }
     let leader = group.leader().await;
-    eventually("the leader has purged entries that the stopped node lacks", || async {
-        group.nodes[&leader].raft().metrics().borrow_watched().purged.filter(|p| p.index > 30)
-    })
+    eventually(
+        "the leader has purged entries that the stopped node lacks",
+        || async {
+            group.nodes[&leader]
+                .raft()
+                .metrics()
+                .borrow_watched()
+                .purged
+                .filter(|p| p.index > 30)
+        },
+    )
     .await;
     group.restart(away).await.unwrap();
     let status = group.human(&[away]).status().await.unwrap();
     assert_eq!(status.leases.len(), 61);
-    assert!(group.nodes[&away].raft().metrics().borrow_watched().snapshot.is_some());
+    assert!(
+        group.nodes[&away]
+            .raft()
+            .metrics()
+            .borrow_watched()
+            .snapshot
+            .is_some()
+    );
     // The node can restart from the snapshot that it received.
     group.stop(away).await;
     group.restart(away).await.unwrap();
-    assert_eq!(group.human(&[away]).status().await.unwrap().leases.len(), 61);
+    assert_eq!(
+        group.human(&[away]).status().await.unwrap().leases.len(),
+        61
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -133,7 +199,9 @@ async fn reports_that_raft_has_stopped() {
     let group = Group::start().await;
     group.leader().await;
     group.nodes[&1].raft().shutdown().await.unwrap();
-    let why = tokio::time::timeout(DEADLINE, group.nodes[&1].ended()).await.unwrap();
+    let why = tokio::time::timeout(DEADLINE, group.nodes[&1].ended())
+        .await
+        .unwrap();
     assert!(!why.is_empty());
     assert_eq!(group.nodes[&2].ended().now_or_never(), None);
 }

@@ -43,7 +43,12 @@ pub fn principals() -> Vec<Principal> {
 }
 
 pub fn test_timers() -> RaftTimers {
-    RaftTimers { heartbeat_ms: 100, election_min_ms: 600, election_max_ms: 1200, ..RaftTimers::default() }
+    RaftTimers {
+        heartbeat_ms: 100,
+        election_min_ms: 600,
+        election_max_ms: 1200,
+        ..RaftTimers::default()
+    }
 }
 
 impl Group {
@@ -62,7 +67,13 @@ impl Group {
             listeners.insert(id, listener);
         }
         let clock = Arc::new(AtomicI64::new(1_000_000));
-        let mut group = Self { dir, addresses, nodes: BTreeMap::new(), timers, clock };
+        let mut group = Self {
+            dir,
+            addresses,
+            nodes: BTreeMap::new(),
+            timers,
+            clock,
+        };
         for (id, listener) in listeners {
             let node = serve_on(listener, group.config(id)).await.unwrap();
             group.nodes.insert(id, node);
@@ -70,7 +81,13 @@ impl Group {
         let everybody = group.human(&(1..=INITIAL_NODES).collect::<Vec<_>>());
         eventually("every node answers the leader", || async {
             let members = everybody.members().await.ok()?.members;
-            members.iter().all(|member| member.answered_ms_ago.is_some() && member.behind.is_some_and(|entries| entries < 5)).then_some(())
+            members
+                .iter()
+                .all(|member| {
+                    member.answered_ms_ago.is_some()
+                        && member.behind.is_some_and(|entries| entries < 5)
+                })
+                .then_some(())
         })
         .await;
         group
@@ -89,7 +106,8 @@ impl Group {
         NodeConfig {
             id,
             listen: self.addresses[&id].clone(),
-            // The initial members have each other's addresses configured. Those of later nodes come only from the membership.
+            // The initial members have each other's addresses configured. Those of later nodes come
+            // only from the membership.
             peers: self
                 .addresses
                 .iter()
@@ -98,7 +116,10 @@ impl Group {
                 .collect(),
             data_dir: self.data(id),
             pki_dir: self.pki(),
-            settings: Settings { demonstration: true, ..Settings::default() },
+            settings: Settings {
+                demonstration: true,
+                ..Settings::default()
+            },
             clock: Arc::new(move || Timestamp(clock.load(Ordering::Relaxed))),
             bootstrap: id == 1,
             timers: self.timers.clone(),
@@ -119,14 +140,16 @@ impl Group {
     pub async fn start_new(&mut self, id: u64) {
         pki::issue(&self.pki(), &[Principal::Node(id)], &[]).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        self.addresses.insert(id, listener.local_addr().unwrap().to_string());
+        self.addresses
+            .insert(id, listener.local_addr().unwrap().to_string());
         let node = serve_on(listener, self.config(id)).await.unwrap();
         self.nodes.insert(id, node);
     }
 
     /// The leader that all running nodes agree on.
     pub async fn leader(&self) -> u64 {
-        self.leader_of(&self.nodes.keys().copied().collect::<Vec<_>>()).await
+        self.leader_of(&self.nodes.keys().copied().collect::<Vec<_>>())
+            .await
     }
 
     /// The leader that these nodes agree on.
@@ -146,7 +169,13 @@ impl Group {
         self.client_with(&self.pki(), principal, nodes, 30_000)
     }
 
-    pub fn client_with(&self, identity: &Path, principal: &Principal, nodes: &[u64], request_timeout_ms: u64) -> CoordinatorClient {
+    pub fn client_with(
+        &self,
+        identity: &Path,
+        principal: &Principal,
+        nodes: &[u64],
+        request_timeout_ms: u64,
+    ) -> CoordinatorClient {
         let read = |dir: &Path, name: &str| std::fs::read_to_string(dir.join(name)).unwrap();
         let stem = principal.file_stem();
         CoordinatorClient::connect(ClientConfig {
@@ -167,11 +196,18 @@ impl Group {
 /// Creates a plain HTTP client with the principal's certificate.
 pub fn http_client(pki: &Path, principal: &Principal) -> reqwest::Client {
     let tls = Identity::read(pki, principal).unwrap().client().unwrap();
-    reqwest::Client::builder().use_preconfigured_tls(tls).no_proxy().build().unwrap()
+    reqwest::Client::builder()
+        .use_preconfigured_tls(tls)
+        .no_proxy()
+        .build()
+        .unwrap()
 }
 
 /// Polls until the result is `Some`. Panics after [`DEADLINE`].
-pub async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, mut ask: impl FnMut() -> F) -> T {
+pub async fn eventually<T, F: Future<Output = Option<T>>>(
+    what: &str,
+    mut ask: impl FnMut() -> F,
+) -> T {
     let asking = async {
         loop {
             if let Some(answer) = ask().await {
@@ -180,7 +216,9 @@ pub async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, mut ask: i
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(DEADLINE, asking).await.unwrap_or_else(|_| panic!("not within {DEADLINE:?}: {what}"))
+    tokio::time::timeout(DEADLINE, asking)
+        .await
+        .unwrap_or_else(|_| panic!("not within {DEADLINE:?}: {what}"))
 }
 
 pub fn scope(name: &str) -> Scope {
@@ -188,11 +226,18 @@ pub fn scope(name: &str) -> Scope {
 }
 
 pub fn acquire(name: &str) -> Command {
-    Command::AcquireLease { scopes: vec![scope(name)], ttl_ms: 60_000 }
+    Command::AcquireLease {
+        scopes: vec![scope(name)],
+        ttl_ms: 60_000,
+    }
 }
 
 /// Acquires a lease and returns its token.
-pub async fn lease(client: &CoordinatorClient, request: &str, name: &str) -> PortResult<FencingToken> {
+pub async fn lease(
+    client: &CoordinatorClient,
+    request: &str,
+    name: &str,
+) -> PortResult<FencingToken> {
     match client.submit(request.into(), acquire(name)).await? {
         Answer::Leased { tokens, .. } => Ok(tokens[&scope(name)]),
         other => panic!("{request}: {other:?}"),
@@ -200,6 +245,12 @@ pub async fn lease(client: &CoordinatorClient, request: &str, name: &str) -> Por
 }
 
 pub async fn release(client: &CoordinatorClient, request: &str, name: &str, token: FencingToken) {
-    let command = Command::ReleaseLease { scope: scope(name), token };
-    assert_eq!(client.submit(request.into(), command).await.unwrap(), Answer::Done);
+    let command = Command::ReleaseLease {
+        scope: scope(name),
+        token,
+    };
+    assert_eq!(
+        client.submit(request.into(), command).await.unwrap(),
+        Answer::Done
+    );
 }

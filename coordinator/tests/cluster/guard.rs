@@ -13,10 +13,17 @@ use std::time::{Duration, Instant};
 
 /// Advances the coordinator's clock in real time.
 fn run_clock(group: &Group) {
-    let (clock, begun, first) = (group.clock.clone(), Instant::now(), group.clock.load(Ordering::Relaxed));
+    let (clock, begun, first) = (
+        group.clock.clone(),
+        Instant::now(),
+        group.clock.load(Ordering::Relaxed),
+    );
     tokio::spawn(async move {
         loop {
-            clock.store(first + begun.elapsed().as_millis() as i64, Ordering::Relaxed);
+            clock.store(
+                first + begun.elapsed().as_millis() as i64,
+                Ordering::Relaxed,
+            );
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     });
@@ -35,7 +42,10 @@ pub fn config(group: &Group, endpoints: Vec<String>) -> ClientConfig {
 }
 
 fn options(ttl_ms: i64) -> LeaseOptions {
-    LeaseOptions { ttl_ms, ..LeaseOptions::new(vec![scope("a"), scope("b")]) }
+    LeaseOptions {
+        ttl_ms,
+        ..LeaseOptions::new(vec![scope("a"), scope("b")])
+    }
 }
 
 fn token(guard: &LeaseGuard) -> FencingToken {
@@ -77,9 +87,24 @@ async fn guard_renews_across_failover_and_releases_on_drop() {
     })
     .await;
     let held = client.status().await.unwrap();
-    assert_eq!(held.leases.iter().filter(|l| l.token == guard.tokens()[&l.scope]).count(), 2);
+    assert_eq!(
+        held.leases
+            .iter()
+            .filter(|l| l.token == guard.tokens()[&l.scope])
+            .count(),
+        2
+    );
     drop(guard);
-    eventually("a dropped guard releases its lease", || async { client.status().await.unwrap().leases.is_empty().then_some(()) }).await;
+    eventually("a dropped guard releases its lease", || async {
+        client
+            .status()
+            .await
+            .unwrap()
+            .leases
+            .is_empty()
+            .then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -90,23 +115,36 @@ async fn partitioned_holder_stops_before_the_lease_expires() {
     for address in group.addresses.values() {
         proxies.push(Proxy::to(address).await);
     }
-    let through = CoordinatorClient::connect(config(&group, proxies.iter().map(|w| w.address.clone()).collect())).unwrap();
+    let through = CoordinatorClient::connect(config(
+        &group,
+        proxies.iter().map(|w| w.address.clone()).collect(),
+    ))
+    .unwrap();
     let guard = LeaseGuard::acquire(&through, options(5_000)).await.unwrap();
     let work = guard.cancellation();
     let contender = tokio::spawn(contend(group.human(&[1, 2, 3])));
     proxies.iter().for_each(Proxy::stall);
-    let lost = tokio::time::timeout(DEADLINE, guard.lost()).await.expect("the guard detects the loss");
+    let lost = tokio::time::timeout(DEADLINE, guard.lost())
+        .await
+        .expect("the guard detects the loss");
     let stopped = Instant::now();
     assert_eq!(lost, Loss::Unconfirmed);
     assert!(!guard.is_held() && work.is_cancelled());
     let (next, granted) = contender.await.unwrap();
-    assert!(stopped < granted, "the next holder had it {:?} before this one stopped", stopped - granted);
+    assert!(
+        stopped < granted,
+        "the next holder had it {:?} before this one stopped",
+        stopped - granted
+    );
     assert!(token(&next) > token(&guard), "I2");
     // The delayed requests arrive now and must have no effect.
     proxies.iter().for_each(Proxy::unstall);
     guard.release().await.unwrap();
     let held = group.human(&[1, 2, 3]).status().await.unwrap();
-    assert_eq!(held.leases.iter().map(|l| l.token).max(), next.tokens().values().max().copied());
+    assert_eq!(
+        held.leases.iter().map(|l| l.token).max(),
+        next.tokens().values().max().copied()
+    );
     assert!(next.is_held());
 }
 
@@ -119,7 +157,10 @@ async fn paused_holder_sees_the_loss_immediately() {
     let (resume, paused) = mpsc::channel::<()>();
     // The holder has its own single-threaded runtime, so blocking it below also stops its renewals.
     let holder = std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
         runtime.block_on(async {
             let client = CoordinatorClient::connect(client_config).unwrap();
             let guard = LeaseGuard::acquire(&client, options(5_000)).await.unwrap();
@@ -132,7 +173,10 @@ async fn paused_holder_sees_the_loss_immediately() {
     assert!(held);
     let (next, _) = contend(group.human(&[1, 2, 3])).await;
     resume.send(()).unwrap();
-    assert!(!holder.join().unwrap(), "the holder still relied on a lease that had passed to another client");
+    assert!(
+        !holder.join().unwrap(),
+        "the holder still relied on a lease that had passed to another client"
+    );
     assert!(token(&next) > first, "I2");
 }
 
@@ -141,15 +185,26 @@ async fn preempted_holder_stops_within_the_notice_period() {
     let group = Group::start().await;
     run_clock(&group);
     let client = group.human(&[1, 2, 3]);
-    let guard = LeaseGuard::queue(&client, options(10_000), LeasePriority::Savings).await.unwrap();
+    let guard = LeaseGuard::queue(&client, options(10_000), LeasePriority::Savings)
+        .await
+        .unwrap();
     assert_eq!(guard.preempt_at(), None);
     let preemptor = tokio::spawn({
         let client = client.clone();
-        async move { LeaseGuard::queue(&client, options(60_000), LeasePriority::Containment).await.map(|g| (g, Instant::now())) }
+        async move {
+            LeaseGuard::queue(&client, options(60_000), LeasePriority::Containment)
+                .await
+                .map(|g| (g, Instant::now()))
+        }
     });
-    let notice = tokio::time::timeout(DEADLINE, guard.noticed()).await.expect("no timeout").expect("the holder gets a notice");
+    let notice = tokio::time::timeout(DEADLINE, guard.noticed())
+        .await
+        .expect("no timeout")
+        .expect("the holder gets a notice");
     assert!(guard.is_held() && notice > Instant::now());
-    let lost = tokio::time::timeout(DEADLINE, guard.lost()).await.expect("the notice ends");
+    let lost = tokio::time::timeout(DEADLINE, guard.lost())
+        .await
+        .expect("the notice ends");
     let stopped = Instant::now();
     assert_eq!(lost, Loss::Preempted);
     let (next, granted) = preemptor.await.unwrap().unwrap();
@@ -162,10 +217,21 @@ async fn revoked_lease_is_lost_at_the_next_renewal() {
     run_clock(&group);
     let client = group.human(&[1, 2, 3]);
     let guard = LeaseGuard::acquire(&client, options(6_000)).await.unwrap();
-    let release = Command::ReleaseLease { scope: scope("b"), token: guard.tokens()[&scope("b")] };
-    client.submit("behind its back".into(), release).await.unwrap();
-    let lost = tokio::time::timeout(DEADLINE, guard.lost()).await.expect("the guard detects the loss");
+    let release = Command::ReleaseLease {
+        scope: scope("b"),
+        token: guard.tokens()[&scope("b")],
+    };
+    client
+        .submit("behind its back".into(), release)
+        .await
+        .unwrap();
+    let lost = tokio::time::timeout(DEADLINE, guard.lost())
+        .await
+        .expect("the guard detects the loss");
     assert!(matches!(lost, Loss::Refused(_)), "{lost:?}");
     let too_short = LeaseGuard::acquire(&client, options(1_000)).await;
-    assert!(matches!(too_short, Err(PortError::Refused { .. })), "the TTL is too short to rely on");
+    assert!(
+        matches!(too_short, Err(PortError::Refused { .. })),
+        "the TTL is too short to rely on"
+    );
 }

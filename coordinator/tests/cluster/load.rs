@@ -11,7 +11,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// At this interval of cycles, a writer takes a lease that it never releases, so that data loss is detectable.
+/// At this interval of cycles, a writer takes a lease that it never releases, so that data loss is
+/// detectable.
 const KEEP_EVERY: u64 = 20;
 /// Maximum number of unreleased leases per writer. The status lists only 1,000 leases.
 const KEPT_MAX: usize = 100;
@@ -47,7 +48,9 @@ impl Load {
                         break;
                     }
                     let name = format!("w{writer}");
-                    let token = lease(&client, &format!("take-{writer}-{n}"), &name).await.unwrap();
+                    let token = lease(&client, &format!("take-{writer}-{n}"), &name)
+                        .await
+                        .unwrap();
                     assert!(Some(token) > before, "{token} after {before:?} (I2)");
                     before = Some(token);
                     release(&client, &format!("give-{writer}-{n}"), &name, token).await;
@@ -84,7 +87,10 @@ impl Load {
     /// Waits until `more` further cycles have completed.
     pub async fn wait_for_cycles(&self, more: u64) {
         let until = self.cycles() + more;
-        crate::group::eventually("the writers are answered", || async { (self.cycles() >= until).then_some(()) }).await;
+        crate::group::eventually("the writers are answered", || async {
+            (self.cycles() >= until).then_some(())
+        })
+        .await;
     }
 
     /// Stops the writers and asserts that every unreleased lease still exists.
@@ -97,7 +103,11 @@ impl Load {
         assert!(!promised.is_empty());
         let status = client.status().await.unwrap();
         for (name, token) in &promised {
-            let held = status.leases.iter().find(|l| l.scope == scope(name)).map(|l| l.token);
+            let held = status
+                .leases
+                .iter()
+                .find(|l| l.scope == scope(name))
+                .map(|l| l.token);
             assert_eq!(held, Some(*token), "{name} was acknowledged");
         }
         self.cycles()

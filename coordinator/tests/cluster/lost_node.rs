@@ -14,7 +14,9 @@ struct CountFailures;
 
 impl Subscriber for CountFailures {
     fn enabled(&self, of: &Metadata<'_>) -> bool {
-        of.is_event() && *of.level() == Level::WARN && of.target().starts_with("openraft::replication")
+        of.is_event()
+            && *of.level() == Level::WARN
+            && of.target().starts_with("openraft::replication")
     }
     fn new_span(&self, _: &Attributes<'_>) -> Id {
         Id::from_u64(1)
@@ -30,7 +32,8 @@ impl Subscriber for CountFailures {
 
 /// How long the leader is watched.
 const WATCHED: Duration = Duration::from_secs(4);
-/// Allows for other tests that stop nodes at the same time. Without back-off, there are tens of thousands of attempts per second.
+/// Allows for other tests that stop nodes at the same time. Without back-off, there are tens of
+/// thousands of attempts per second.
 const ATTEMPTS_A_SECOND_MAX: u64 = 100;
 
 /// The longest pause is half a second; the rest is for a busy machine.
@@ -49,12 +52,20 @@ async fn leader_backs_off_from_lost_follower_until_it_returns() {
     let (began, before) = (Instant::now(), FAILED.load(Ordering::Relaxed));
     let mut taken = 0;
     while began.elapsed() < WATCHED {
-        lease(&client, &format!("r{taken}"), &format!("scope-{taken}")).await.unwrap();
+        lease(&client, &format!("r{taken}"), &format!("scope-{taken}"))
+            .await
+            .unwrap();
         taken += 1;
     }
     let attempts = FAILED.load(Ordering::Relaxed) - before;
-    assert!(attempts > 0, "the leader has not noticed that node {lost} is gone");
-    assert!(attempts < ATTEMPTS_A_SECOND_MAX * WATCHED.as_secs(), "{attempts} attempts to reach node {lost} in {WATCHED:?}");
+    assert!(
+        attempts > 0,
+        "the leader has not noticed that node {lost} is gone"
+    );
+    assert!(
+        attempts < ATTEMPTS_A_SECOND_MAX * WATCHED.as_secs(),
+        "{attempts} attempts to reach node {lost} in {WATCHED:?}"
+    );
 
     let returned = Instant::now();
     group.restart(lost).await.unwrap();
@@ -62,5 +73,9 @@ async fn leader_backs_off_from_lost_follower_until_it_returns() {
     let status = group.human(&[lost]).status().await.unwrap();
     assert_eq!(status.leases_total, taken + 1);
     assert!(status.leases.iter().any(|l| l.scope == scope("scope-0")));
-    assert!(returned.elapsed() < CAUGHT_UP_WITHIN, "it took {:?} to catch up", returned.elapsed());
+    assert!(
+        returned.elapsed() < CAUGHT_UP_WITHIN,
+        "it took {:?} to catch up",
+        returned.elapsed()
+    );
 }

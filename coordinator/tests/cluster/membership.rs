@@ -12,13 +12,18 @@ use std::time::Duration;
 
 async fn change(client: &CoordinatorClient, change: MemberChange) -> MembersView {
     let request = format!("change-{change}");
-    let done = client.change_members(request.as_str().into(), change.clone()).await;
+    let done = client
+        .change_members(request.as_str().into(), change.clone())
+        .await;
     done.unwrap_or_else(|error| panic!("{change}: {error}"))
 }
 
 async fn refused(client: &CoordinatorClient, change: MemberChange) -> String {
     let request = format!("no-{change}");
-    match client.change_members(request.as_str().into(), change.clone()).await {
+    match client
+        .change_members(request.as_str().into(), change.clone())
+        .await
+    {
         Err(PortError::Refused { why, .. }) => why,
         other => panic!("{change}: {other:?}"),
     }
@@ -26,22 +31,42 @@ async fn refused(client: &CoordinatorClient, change: MemberChange) -> String {
 
 /// Adds the node as a learner and waits until it can be promoted.
 async fn add(group: &Group, client: &CoordinatorClient, id: u64) {
-    change(client, MemberChange::Add { id, address: group.addresses[&id].clone() }).await;
+    change(
+        client,
+        MemberChange::Add {
+            id,
+            address: group.addresses[&id].clone(),
+        },
+    )
+    .await;
     eventually("the newcomer catches up", || async {
         let view = client.members().await.unwrap();
-        view.member(id).is_some_and(|m| m.behind.is_some_and(|b| b <= BEHIND_MAX) && m.answered_ms_ago.is_some()).then_some(())
+        view.member(id)
+            .is_some_and(|m| {
+                m.behind.is_some_and(|b| b <= BEHIND_MAX) && m.answered_ms_ago.is_some()
+            })
+            .then_some(())
     })
     .await;
 }
 
 fn voters(view: &MembersView) -> Vec<u64> {
-    view.members.iter().filter(|m| m.role == MemberRole::Voter).map(|m| m.id).collect()
+    view.members
+        .iter()
+        .filter(|m| m.role == MemberRole::Voter)
+        .map(|m| m.id)
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
     // The log is purged all the time, so that a newcomer needs a snapshot.
-    let mut group = Group::start_with(RaftTimers { snapshot_every: 200, entries_kept: 20, ..test_timers() }).await;
+    let mut group = Group::start_with(RaftTimers {
+        snapshot_every: 200,
+        entries_kept: 20,
+        ..test_timers()
+    })
+    .await;
     for id in [4, 5] {
         group.start_new(id).await;
     }
@@ -60,7 +85,10 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
     // Removing the leader transfers leadership first, and writes continue.
     let leader = group.leader_of(&[1, 2, 3, 4]).await;
     let view = change(&client, MemberChange::Remove { id: leader }).await;
-    assert!(!voters(&view).contains(&leader) && view.removed == [leader], "{view:?}");
+    assert!(
+        !voters(&view).contains(&leader) && view.removed == [leader],
+        "{view:?}"
+    );
     load.wait_for_cycles(20).await;
 
     // A dead voter is replaced in a single change.
@@ -69,21 +97,34 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
     load.wait_for_cycles(20).await;
     add(&group, &client, 5).await;
     let view = change(&client, MemberChange::Replace { old: dead, new: 5 }).await;
-    let mut left: Vec<u64> = everywhere.into_iter().filter(|id| ![leader, dead].contains(id)).collect();
+    let mut left: Vec<u64> = everywhere
+        .into_iter()
+        .filter(|id| ![leader, dead].contains(id))
+        .collect();
     left.sort_unstable();
     assert_eq!(voters(&view), left);
     assert!(!view.is_joint);
     load.wait_for_cycles(100).await;
 
     // Each change is recorded with the principal that requested it.
-    assert!(view.changes.iter().all(|record| record.by == "human:test"), "{:?}", view.changes);
-    assert!(view.changes.iter().any(|record| record.change == MemberChange::Replace { old: dead, new: 5 }));
+    assert!(
+        view.changes.iter().all(|record| record.by == "human:test"),
+        "{:?}",
+        view.changes
+    );
+    assert!(
+        view.changes
+            .iter()
+            .any(|record| record.change == MemberChange::Replace { old: dead, new: 5 })
+    );
     assert!(load.end(&client).await >= 380);
 
     // The remaining group survives the loss and restart of any one node.
     for id in left.clone() {
         group.stop(id).await;
-        lease(&client, &format!("without-{id}"), &format!("without-{id}")).await.unwrap();
+        lease(&client, &format!("without-{id}"), &format!("without-{id}"))
+            .await
+            .unwrap();
         group.restart(id).await.unwrap();
         group.leader_of(&left).await;
     }
@@ -99,18 +140,33 @@ async fn leadership_transfer_interrupts_writes_only_briefly() {
     for _ in 0..4 {
         let before = group.leader().await;
         load.take_longest_gap();
-        let view =
-            client.change_members(format!("away-from-{before}-{}", load.cycles()).as_str().into(), MemberChange::Transfer { to: None });
+        let view = client.change_members(
+            format!("away-from-{before}-{}", load.cycles())
+                .as_str()
+                .into(),
+            MemberChange::Transfer { to: None },
+        );
         let view = view.await.unwrap();
-        assert!(view.leader.is_some_and(|leader| leader != before), "{view:?}");
+        assert!(
+            view.leader.is_some_and(|leader| leader != before),
+            "{view:?}"
+        );
         load.wait_for_cycles(20).await;
         let gap = load.take_longest_gap();
-        println!("leadership moved from {before} to {:?}: writes paused for {gap:?}", view.leader);
+        println!(
+            "leadership moved from {before} to {:?}: writes paused for {gap:?}",
+            view.leader
+        );
         assert!(gap < Duration::from_secs(5), "{gap:?}");
     }
     let leader = group.leader().await;
     let to = (1..=3).find(|id| *id != leader).unwrap();
-    assert_eq!(change(&client, MemberChange::Transfer { to: Some(to) }).await.leader, Some(to));
+    assert_eq!(
+        change(&client, MemberChange::Transfer { to: Some(to) })
+            .await
+            .leader,
+        Some(to)
+    );
     load.end(&client).await;
 }
 
@@ -124,23 +180,44 @@ async fn removed_node_reports_it_and_its_id_is_not_reused() {
     assert_eq!(view.removed, [gone]);
     // Repeating the removal succeeds.
     change(&client, MemberChange::Remove { id: gone }).await;
-    let again = MemberChange::Add { id: gone, address: group.addresses[&gone].clone() };
-    assert!(refused(&client, again.clone()).await.contains("never used twice"));
+    let again = MemberChange::Add {
+        id: gone,
+        address: group.addresses[&gone].clone(),
+    };
+    assert!(
+        refused(&client, again.clone())
+            .await
+            .contains("never used twice")
+    );
 
-    let alone = group.client_with(&group.pki(), &Principal::Human("test".into()), &[gone], 1_000);
-    let reports_removal = |error: &PortError| error.to_string().contains("was removed from its group");
-    eventually("the node detects its removal", || async { alone.status().await.err().filter(reports_removal) }).await;
+    let alone = group.client_with(
+        &group.pki(),
+        &Principal::Human("test".into()),
+        &[gone],
+        1_000,
+    );
+    let reports_removal =
+        |error: &PortError| error.to_string().contains("was removed from its group");
+    eventually("the node detects its removal", || async {
+        alone.status().await.err().filter(reports_removal)
+    })
+    .await;
     lease(&alone, "r", "a").await.unwrap_err();
     // The node also detects its removal after a restart, and does not depose the leader.
     let led = group.leader_of(&[leader]).await;
     group.stop(gone).await;
     group.restart(gone).await.unwrap();
-    eventually("the restarted node detects its removal", || async { alone.status().await.err().filter(reports_removal) }).await;
+    eventually("the restarted node detects its removal", || async {
+        alone.status().await.err().filter(reports_removal)
+    })
+    .await;
     assert_eq!(group.leader_of(&[leader]).await, led);
     // The removal is part of the replicated state, so it survives a restart of the leader.
     group.stop(leader).await;
     group.restart(leader).await.unwrap();
-    group.leader_of(&(1..=3).filter(|id| *id != gone).collect::<Vec<_>>()).await;
+    group
+        .leader_of(&(1..=3).filter(|id| *id != gone).collect::<Vec<_>>())
+        .await;
     assert!(refused(&client, again).await.contains("never used twice"));
 }
 
@@ -149,20 +226,52 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
     let mut group = Group::start().await;
     let client = group.human(&[1, 2, 3]);
     let leader = group.leader().await;
-    for outsider in [Principal::Agent(AgentKind::Sre), Principal::Actuator("east".into()), Principal::Node(1)] {
+    for outsider in [
+        Principal::Agent(AgentKind::Sre),
+        Principal::Actuator("east".into()),
+        Principal::Node(1),
+    ] {
         let theirs = group.client(&outsider, &[1, 2, 3]);
-        assert!(refused(&theirs, MemberChange::Remove { id: 2 }).await.contains("requires a human principal"), "{outsider}");
+        assert!(
+            refused(&theirs, MemberChange::Remove { id: 2 })
+                .await
+                .contains("requires a human principal"),
+            "{outsider}"
+        );
         // Submitting the change as an ordinary command is refused too.
-        let command = picket_core::coordination::Command::ChangeMembers { change: MemberChange::Remove { id: 2 } };
+        let command = picket_core::coordination::Command::ChangeMembers {
+            change: MemberChange::Remove { id: 2 },
+        };
         let answer = theirs.submit("sly".into(), command).await.unwrap();
-        assert!(matches!(answer, picket_core::coordination::Answer::Refused { .. }), "{outsider}: {answer:?}");
+        assert!(
+            matches!(answer, picket_core::coordination::Answer::Refused { .. }),
+            "{outsider}: {answer:?}"
+        );
     }
-    assert!(refused(&client, MemberChange::Promote { id: 9 }).await.contains("no member"));
-    let bad = MemberChange::Add { id: 9, address: "nowhere".into() };
+    assert!(
+        refused(&client, MemberChange::Promote { id: 9 })
+            .await
+            .contains("no member")
+    );
+    let bad = MemberChange::Add {
+        id: 9,
+        address: "nowhere".into(),
+    };
     assert!(refused(&client, bad).await.contains("host:port"));
     // An unresponsive learner cannot be promoted.
-    change(&client, MemberChange::Add { id: 9, address: "127.0.0.1:1".into() }).await;
-    assert!(refused(&client, MemberChange::Promote { id: 9 }).await.contains("does not answer"));
+    change(
+        &client,
+        MemberChange::Add {
+            id: 9,
+            address: "127.0.0.1:1".into(),
+        },
+    )
+    .await;
+    assert!(
+        refused(&client, MemberChange::Promote { id: 9 })
+            .await
+            .contains("does not answer")
+    );
     change(&client, MemberChange::Remove { id: 9 }).await;
     // With one voter down, the quorum needs both others.
     let (away, needed) = match leader {
@@ -173,11 +282,19 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
     group.stop(away).await;
     eventually("the leader considers the node down", || async {
         let view = client.members().await.unwrap();
-        view.member(away).and_then(|m| m.answered_ms_ago).filter(|ms| *ms > SILENT_MS_MAX)
+        view.member(away)
+            .and_then(|m| m.answered_ms_ago)
+            .filter(|ms| *ms > SILENT_MS_MAX)
     })
     .await;
-    assert!(refused(&client, MemberChange::Remove { id: needed }).await.contains("do not answer"));
-    let removed = change(&client, MemberChange::Remove { id: away }).await.removed;
+    assert!(
+        refused(&client, MemberChange::Remove { id: needed })
+            .await
+            .contains("do not answer")
+    );
+    let removed = change(&client, MemberChange::Remove { id: away })
+        .await
+        .removed;
     assert_eq!(removed, [away, 9], "the stopped node can be removed");
 }
 
@@ -194,6 +311,9 @@ async fn joining_node_does_not_create_a_group() {
     let client = group.human(&[1, 2, 3, 4]);
     add(&group, &client, 4).await;
     lease(&client, "r", "a").await.unwrap();
-    let status = eventually("the newcomer answers reads", || async { alone.status().await.ok() }).await;
+    let status = eventually("the newcomer answers reads", || async {
+        alone.status().await.ok()
+    })
+    .await;
     assert_eq!(status.leases.len(), 1);
 }

@@ -23,13 +23,20 @@ impl Proxy {
         tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
                 count.fetch_add(1, Ordering::Relaxed);
-                let Ok(far) = TcpStream::connect(&node).await else { continue };
-                let ((near_read, near_write), (far_read, far_write)) = (near.into_split(), far.into_split());
+                let Ok(far) = TcpStream::connect(&node).await else {
+                    continue;
+                };
+                let ((near_read, near_write), (far_read, far_write)) =
+                    (near.into_split(), far.into_split());
                 tokio::spawn(pass(near_read, far_write, passing.subscribe()));
                 tokio::spawn(pass(far_read, near_write, passing.subscribe()));
             }
         });
-        Self { address, open, accepted }
+        Self {
+            address,
+            open,
+            accepted,
+        }
     }
 
     /// Returns the number of connections accepted so far.

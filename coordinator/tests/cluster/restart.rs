@@ -18,10 +18,24 @@ async fn state_tokens_and_answers_survive_a_full_restart() {
             group.restart(id).await.unwrap();
         }
         // The client reconnects by itself after the restart.
-        assert_eq!(client.submit("r1".into(), acquire("a")).await.unwrap(), first, "round {round}");
+        assert_eq!(
+            client.submit("r1".into(), acquire("a")).await.unwrap(),
+            first,
+            "round {round}"
+        );
         let status = client.status().await.unwrap();
-        assert_eq!(status.leases.iter().find(|l| l.scope == scope("b")).map(|l| l.token), Some(held));
+        assert_eq!(
+            status
+                .leases
+                .iter()
+                .find(|l| l.scope == scope("b"))
+                .map(|l| l.token),
+            Some(held)
+        );
     }
     release(&client, "r3", "a", token).await;
-    assert!(lease(&client, "r4", "a").await.unwrap() > token, "I2 across a full restart");
+    assert!(
+        lease(&client, "r4", "a").await.unwrap() > token,
+        "I2 across a full restart"
+    );
 }

@@ -30,7 +30,15 @@ async fn back_up(group: &Group, file: &Path) -> Backup {
     let bytes = client.backup().await.unwrap();
     backup::save(file, &bytes).unwrap();
     let backup = backup::read(file).unwrap();
-    let reported = client.submit("backup".into(), Command::BackupTaken { revision: backup.head.revision }).await.unwrap();
+    let reported = client
+        .submit(
+            "backup".into(),
+            Command::BackupTaken {
+                revision: backup.head.revision,
+            },
+        )
+        .await
+        .unwrap();
     assert_eq!(reported, Answer::Done);
     backup
 }
@@ -52,7 +60,11 @@ fn restore_options(group: &Group, id: u64) -> NewGroup {
 /// Creates a certificate and an address for a node that was not in the lost group.
 async fn provision_node(group: &mut Group, id: u64) {
     pki::issue(&group.pki(), &[Principal::Node(id)], &[]).unwrap();
-    let free = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let free = TcpListener::bind("127.0.0.1:0")
+        .await
+        .unwrap()
+        .local_addr()
+        .unwrap();
     group.addresses.insert(id, free.to_string());
 }
 
@@ -83,7 +95,9 @@ async fn restores_from_a_backup_taken_under_load() {
     let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
     let old_actuator = epoch(&actuator, "old actuator").await;
     let now = ready_to_act(&group).await;
-    let Decision::Permitted { permit: old_permit } = propose(&group, now).await else { panic!() };
+    let Decision::Permitted { permit: old_permit } = propose(&group, now).await else {
+        panic!()
+    };
 
     let load = Load::start(&group, &[1, 2, 3], 2);
     load.wait_for_cycles(30).await;
@@ -102,50 +116,138 @@ async fn restores_from_a_backup_taken_under_load() {
         provision_node(&mut group, id).await;
     }
     let restored = backup::restore(backup, &restore_options(&group, 4)).unwrap();
-    assert_eq!((restored.restore_epoch, restored.is_permit_key_new), (1, true));
+    assert_eq!(
+        (restored.restore_epoch, restored.is_permit_key_new),
+        (1, true)
+    );
     assert_eq!(restored.lost_nodes, [1, 2, 3]);
     group.restart(4).await.unwrap();
     let client = group.human(&[4, 5, 6]);
-    let status = eventually("the restored node leads alone", || async { client.status().await.ok() }).await;
-    assert_eq!((status.restore_epoch, status.stop.set, status.stop.by.as_str()), (1, true, "human:test"));
-    assert!(status.phases.values().all(|p| p.state.phase == Phase::Observe), "phases are not restored");
-    assert!(status.leases.iter().any(|l| l.holder == "human:test"), "leases are restored");
+    let status = eventually("the restored node leads alone", || async {
+        client.status().await.ok()
+    })
+    .await;
+    assert_eq!(
+        (
+            status.restore_epoch,
+            status.stop.set,
+            status.stop.by.as_str()
+        ),
+        (1, true, "human:test")
+    );
+    assert!(
+        status
+            .phases
+            .values()
+            .all(|p| p.state.phase == Phase::Observe),
+        "phases are not restored"
+    );
+    assert!(
+        status.leases.iter().any(|l| l.holder == "human:test"),
+        "leases are restored"
+    );
 
     // The others join as any new node does.
     for id in [5, 6] {
         group.restart(id).await.unwrap();
-        let add = MemberChange::Add { id, address: group.addresses[&id].clone() };
-        client.change_members(format!("add-{id}").as_str().into(), add).await.unwrap();
-        let promote = || client.change_members(format!("vote-{id}").as_str().into(), MemberChange::Promote { id });
+        let add = MemberChange::Add {
+            id,
+            address: group.addresses[&id].clone(),
+        };
+        client
+            .change_members(format!("add-{id}").as_str().into(), add)
+            .await
+            .unwrap();
+        let promote = || {
+            client.change_members(
+                format!("vote-{id}").as_str().into(),
+                MemberChange::Promote { id },
+            )
+        };
         eventually("it is promoted", || async { promote().await.ok() }).await;
     }
     let view = client.members().await.unwrap();
-    assert_eq!(view.members.iter().filter(|m| m.role == MemberRole::Voter).count(), 3);
+    assert_eq!(
+        view.members
+            .iter()
+            .filter(|m| m.role == MemberRole::Voter)
+            .count(),
+        3
+    );
     assert_eq!(view.removed, [1, 2, 3]);
 
     // An old permit fails verification and cannot be claimed with either actuator epoch.
-    assert!(old_permit.verify(&pki::verifying_key(&group.pki()).unwrap()).is_err() && old_permit.verify(&old_key).is_ok());
+    assert!(
+        old_permit
+            .verify(&pki::verifying_key(&group.pki()).unwrap())
+            .is_err()
+            && old_permit.verify(&old_key).is_ok()
+    );
     let actuator = group.client(&Principal::Actuator("east".into()), &[4, 5, 6]);
     let new_actuator = epoch(&actuator, "new actuator").await;
-    assert!(new_actuator > last.0 && new_actuator > old_actuator, "epochs are tokens");
+    assert!(
+        new_actuator > last.0 && new_actuator > old_actuator,
+        "epochs are tokens"
+    );
     for actuator_epoch in [old_actuator, new_actuator] {
-        let answer = actuator.submit(format!("old-{actuator_epoch}").as_str().into(), claim_of(&old_permit, actuator_epoch)).await.unwrap();
+        let answer = actuator
+            .submit(
+                format!("old-{actuator_epoch}").as_str().into(),
+                claim_of(&old_permit, actuator_epoch),
+            )
+            .await
+            .unwrap();
         assert!(!rules(answer).is_empty());
     }
 
-    // STOP stays set until the fence is raised, the journal is uploaded, the waiting time has passed and an operator resumes.
+    // STOP stays set until the fence is raised, the journal is uploaded, the waiting time has
+    // passed and an operator resumes.
     let stop_epoch = client.status().await.unwrap().stop.epoch;
-    let resume = |request: &'static str| client.submit(request.into(), Command::Resume { stop_epoch });
-    assert_eq!(rules(resume("too soon").await.unwrap()), [LimitRule::Restoring]);
+    let resume =
+        |request: &'static str| client.submit(request.into(), Command::Resume { stop_epoch });
+    assert_eq!(
+        rules(resume("too soon").await.unwrap()),
+        [LimitRule::Restoring]
+    );
     let waits = client.status().await.unwrap().restore.unwrap();
-    assert_eq!((waits.fences_missing, waits.journals_missing), (vec!["east".into()], vec!["east".into()]));
-    assert_eq!(rules(client.submit("lease".into(), crate::group::acquire("new")).await.unwrap()), [LimitRule::Restoring]);
-    let fence = Command::FenceRaised { actuator_epoch: new_actuator, stop_epoch };
-    assert_eq!(actuator.submit("fence".into(), fence).await.unwrap(), Answer::Done);
-    assert_eq!(rules(resume("no journal").await.unwrap()), [LimitRule::Restoring]);
-    let journal = Command::UploadJournal { actuator_epoch: new_actuator, acts: vec![], last: true };
-    assert_eq!(actuator.submit("journal".into(), journal).await.unwrap(), Answer::Done);
-    assert_eq!(rules(resume("no time").await.unwrap()), [LimitRule::Restoring]);
+    assert_eq!(
+        (waits.fences_missing, waits.journals_missing),
+        (vec!["east".into()], vec!["east".into()])
+    );
+    assert_eq!(
+        rules(
+            client
+                .submit("lease".into(), crate::group::acquire("new"))
+                .await
+                .unwrap()
+        ),
+        [LimitRule::Restoring]
+    );
+    let fence = Command::FenceRaised {
+        actuator_epoch: new_actuator,
+        stop_epoch,
+    };
+    assert_eq!(
+        actuator.submit("fence".into(), fence).await.unwrap(),
+        Answer::Done
+    );
+    assert_eq!(
+        rules(resume("no journal").await.unwrap()),
+        [LimitRule::Restoring]
+    );
+    let journal = Command::UploadJournal {
+        actuator_epoch: new_actuator,
+        acts: vec![],
+        last: true,
+    };
+    assert_eq!(
+        actuator.submit("journal".into(), journal).await.unwrap(),
+        Answer::Done
+    );
+    assert_eq!(
+        rules(resume("no time").await.unwrap()),
+        [LimitRule::Restoring]
+    );
     group.clock.fetch_add(10 * 60_000, Ordering::Relaxed);
     eventually("the waiting time after the restore has passed", || async {
         let status = client.status().await.unwrap();
@@ -157,8 +259,13 @@ async fn restores_from_a_backup_taken_under_load() {
 
     // New tokens are higher than all tokens from before the restore.
     for n in 0..3 {
-        let token = lease(&client, &format!("new-{n}"), &format!("new-{n}")).await.unwrap();
-        assert!(token > last && token >= FencingToken::new(1, 0), "{token} after {last} (I2)");
+        let token = lease(&client, &format!("new-{n}"), &format!("new-{n}"))
+            .await
+            .unwrap();
+        assert!(
+            token > last && token >= FencingToken::new(1, 0),
+            "{token} after {last} (I2)"
+        );
     }
     // The restored group survives the loss and restart of a node.
     group.stop(4).await;
@@ -181,12 +288,31 @@ async fn only_humans_can_waive_a_lost_journal() {
     backup::restore(backup, &restore_options(&group, 4)).unwrap();
     group.restart(4).await.unwrap();
     let client = group.human(&[4]);
-    let missing = || async { client.status().await.ok().and_then(|s| s.restore).map(|r| r.journals_missing) };
-    assert_eq!(eventually("the status lists the missing journals", missing).await, ["east".into()]);
-    let waive = Command::WaiveJournal { cluster: "east".into(), why: "its disk burnt".into() };
+    let missing = || async {
+        client
+            .status()
+            .await
+            .ok()
+            .and_then(|s| s.restore)
+            .map(|r| r.journals_missing)
+    };
+    assert_eq!(
+        eventually("the status lists the missing journals", missing).await,
+        ["east".into()]
+    );
+    let waive = Command::WaiveJournal {
+        cluster: "east".into(),
+        why: "its disk burnt".into(),
+    };
     let theirs = group.client(&Principal::Agent(AgentKind::Sre), &[4]);
-    assert_eq!(rules(theirs.submit("sly".into(), waive.clone()).await.unwrap()), [LimitRule::NotAllowed]);
-    assert_eq!(client.submit("waive".into(), waive).await.unwrap(), Answer::Done);
+    assert_eq!(
+        rules(theirs.submit("sly".into(), waive.clone()).await.unwrap()),
+        [LimitRule::NotAllowed]
+    );
+    assert_eq!(
+        client.submit("waive".into(), waive).await.unwrap(),
+        Answer::Done
+    );
     assert_eq!(missing().await, Some(vec![]));
 }
 
@@ -194,9 +320,16 @@ async fn only_humans_can_waive_a_lost_journal() {
 async fn rejects_invalid_restore_without_leaving_files() {
     let mut group = Group::start().await;
     lease(&group.human(&[1, 2, 3]), "r", "a").await.unwrap();
-    for outsider in [Principal::Agent(AgentKind::Sre), Principal::Observer("east".into()), Principal::Node(1)] {
+    for outsider in [
+        Principal::Agent(AgentKind::Sre),
+        Principal::Observer("east".into()),
+        Principal::Node(1),
+    ] {
         let answer = group.client(&outsider, &[1, 2, 3]).backup().await;
-        assert!(matches!(answer, Err(PortError::Refused { .. })), "{outsider}: {answer:?}");
+        assert!(
+            matches!(answer, Err(PortError::Refused { .. })),
+            "{outsider}: {answer:?}"
+        );
     }
     let file = group.data(0).with_extension("backup");
     let backup = back_up(&group, &file).await;
@@ -209,7 +342,10 @@ async fn rejects_invalid_restore_without_leaving_files() {
         path
     };
     let error = backup::read(&damaged).unwrap_err();
-    assert!(matches!(&error, BackupError::Damaged { path, .. } if *path == damaged), "{error}");
+    assert!(
+        matches!(&error, BackupError::Damaged { path, .. } if *path == damaged),
+        "{error}"
+    );
 
     provision_node(&mut group, 4).await;
     let refused = |order: &NewGroup| match backup::restore(backup.clone(), order) {
@@ -218,32 +354,84 @@ async fn rejects_invalid_restore_without_leaving_files() {
     };
     // A node of the lost group may come back with its old log.
     let before = restore_options(&group, 4);
-    assert!(refused(&NewGroup { id: 2, ..before.clone() }).contains("never used"));
+    assert!(
+        refused(&NewGroup {
+            id: 2,
+            ..before.clone()
+        })
+        .contains("never used")
+    );
     // Restoring under another CA needs explicit confirmation.
     let other = group.data(0).with_extension("pki");
     pki::init_demo(&other, &[Principal::Node(1), person()], &[]).unwrap();
-    let elsewhere = NewGroup { id: 1, pki_dir: other.clone(), ..before.clone() };
+    let elsewhere = NewGroup {
+        id: 1,
+        pki_dir: other.clone(),
+        ..before.clone()
+    };
     assert!(refused(&elsewhere).contains("name the backup's cluster"));
     let real = group.data(0).with_extension("real");
     pki::init(&real, &[Principal::Node(1)], &[]).unwrap();
     let from = Some(backup.head.cluster_id.clone());
-    assert!(refused(&NewGroup { pki_dir: real, from_cluster: from.clone(), ..elsewhere.clone() }).contains("for demonstrations"));
+    assert!(
+        refused(&NewGroup {
+            pki_dir: real,
+            from_cluster: from.clone(),
+            ..elsewhere.clone()
+        })
+        .contains("for demonstrations")
+    );
     // The restore epoch must increase, and a human principal must order the restore.
-    for wrong in [NewGroup { restore_epoch: Some(0), ..before.clone() }, NewGroup { by: Principal::Node(4), ..before.clone() }] {
-        assert!(matches!(backup::restore(backup.clone(), &wrong), Err(RestoreGroupError::Restore(_))), "{wrong:?}");
+    for wrong in [
+        NewGroup {
+            restore_epoch: Some(0),
+            ..before.clone()
+        },
+        NewGroup {
+            by: Principal::Node(4),
+            ..before.clone()
+        },
+    ] {
+        assert!(
+            matches!(
+                backup::restore(backup.clone(), &wrong),
+                Err(RestoreGroupError::Restore(_))
+            ),
+            "{wrong:?}"
+        );
     }
     assert!(!group.data(4).exists());
     // A node's data is never overwritten.
-    assert!(refused(&NewGroup { data_dir: group.data(3), ..before.clone() }).contains("not empty"));
+    assert!(
+        refused(&NewGroup {
+            data_dir: group.data(3),
+            ..before.clone()
+        })
+        .contains("not empty")
+    );
     // Under another CA, an old node id can be reused once the backup's cluster is named.
-    let restored = backup::restore(backup.clone(), &NewGroup { from_cluster: from, data_dir: group.data(7), ..elsewhere }).unwrap();
-    assert!(!restored.is_permit_key_new, "the other CA already has a different permit key");
+    let restored = backup::restore(
+        backup.clone(),
+        &NewGroup {
+            from_cluster: from,
+            data_dir: group.data(7),
+            ..elsewhere
+        },
+    )
+    .unwrap();
+    assert!(
+        !restored.is_permit_key_new,
+        "the other CA already has a different permit key"
+    );
     // An existing empty directory is accepted.
     std::fs::create_dir(group.data(4)).unwrap();
     backup::restore(backup.clone(), &before).unwrap();
     assert!(refused(&before).contains("not empty"));
     let node = serve(group.config(4)).await.unwrap();
     group.nodes.insert(4, node);
-    let status = eventually("the restored node answers", || async { group.human(&[4]).status().await.ok() }).await;
+    let status = eventually("the restored node answers", || async {
+        group.human(&[4]).status().await.ok()
+    })
+    .await;
     assert_eq!(status.restore_epoch, 1);
 }

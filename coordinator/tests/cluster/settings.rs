@@ -28,6 +28,9 @@ async fn a_new_node_with_other_settings_is_kept_out() {
     group.nodes.insert(2, serve(config).await.unwrap());
     let alone = group.client_with(&group.pki(), &Principal::Human("test".into()), &[2], 3_000);
     let answer = alone.status().await;
-    assert!(matches!(answer, Err(PortError::Unavailable { .. })), "{answer:?}");
+    assert!(
+        matches!(answer, Err(PortError::Unavailable { .. })),
+        "{answer:?}"
+    );
     lease(&group.human(&[1, 3]), "r2", "b").await.unwrap();
 }

@@ -24,7 +24,11 @@ fn service(n: usize) -> ServiceId {
 }
 
 pub async fn epoch(client: &CoordinatorClient, request: &str) -> u64 {
-    match client.submit(request.into(), Command::Register).await.unwrap() {
+    match client
+        .submit(request.into(), Command::Register)
+        .await
+        .unwrap()
+    {
         Answer::Epoch { epoch } => epoch,
         other => panic!("{other:?}"),
     }
@@ -34,8 +38,20 @@ pub async fn epoch(client: &CoordinatorClient, request: &str) -> u64 {
 pub async fn ready_to_act(group: &Group) -> Timestamp {
     let observer = group.client(&Principal::Observer("east".into()), &[1, 2, 3]);
     let observer_epoch = epoch(&observer, "observer").await;
-    let promote = Command::SetPhase { agent: AgentKind::Sre, phase: Phase::Autonomous, stop_epoch: 0, why: "test".into() };
-    assert_eq!(group.human(&[1, 2, 3]).submit("promote".into(), promote).await.unwrap(), Answer::Done);
+    let promote = Command::SetPhase {
+        agent: AgentKind::Sre,
+        phase: Phase::Autonomous,
+        stop_epoch: 0,
+        why: "test".into(),
+    };
+    assert_eq!(
+        group
+            .human(&[1, 2, 3])
+            .submit("promote".into(), promote)
+            .await
+            .unwrap(),
+        Answer::Done
+    );
     let now = observer.status().await.unwrap().now;
     let one = || ServiceFacts {
         ready: 4,
@@ -48,8 +64,23 @@ pub async fn ready_to_act(group: &Group) -> Timestamp {
         ..ServiceFacts::default()
     };
     let services = (0..40).map(|n| (service(n), one())).collect();
-    let facts = ClusterFacts { cluster: "east".into(), observer_epoch, seq: 1, echo: now, services, ..ClusterFacts::default() };
-    let posted = observer.submit("facts".into(), Command::PostFacts { facts: Box::new(facts) }).await.unwrap();
+    let facts = ClusterFacts {
+        cluster: "east".into(),
+        observer_epoch,
+        seq: 1,
+        echo: now,
+        services,
+        ..ClusterFacts::default()
+    };
+    let posted = observer
+        .submit(
+            "facts".into(),
+            Command::PostFacts {
+                facts: Box::new(facts),
+            },
+        )
+        .await
+        .unwrap();
     assert_eq!(posted, Answer::Done);
     now
 }
@@ -60,7 +91,13 @@ pub async fn propose(group: &Group, now: Timestamp) -> Decision {
 
 pub async fn propose_on(group: &Group, now: Timestamp, n: usize) -> Decision {
     let container = "s1".to_owned();
-    let action = Action { service: service(n), remediation: Remediation::SetMemoryLimit { container, limit_bytes: 1 << 30 } };
+    let action = Action {
+        service: service(n),
+        remediation: Remediation::SetMemoryLimit {
+            container,
+            limit_bytes: 1 << 30,
+        },
+    };
     let proposal = Proposal {
         id: format!("p{n}").into(),
         agent: AgentKind::Sre,
@@ -77,7 +114,16 @@ pub async fn propose_on(group: &Group, now: Timestamp, n: usize) -> Decision {
         sentence: "more memory".into(),
     };
     let agent = group.client(&Principal::Agent(AgentKind::Sre), &[1, 2, 3]);
-    match agent.submit(format!("propose-{n}").into(), Command::Propose { proposal: Box::new(proposal) }).await.unwrap() {
+    match agent
+        .submit(
+            format!("propose-{n}").into(),
+            Command::Propose {
+                proposal: Box::new(proposal),
+            },
+        )
+        .await
+        .unwrap()
+    {
         Answer::Decided { decision, .. } => decision,
         other => panic!("{other:?}"),
     }
@@ -109,16 +155,25 @@ async fn watch_wakes_on_change_and_has_no_gaps() {
         async move { actuator.watch(0, 30_000).await.unwrap() }
     });
     let decision = propose(&group, now).await;
-    let Decision::Permitted { permit } = &decision else { panic!("{decision:?}") };
+    let Decision::Permitted { permit } = &decision else {
+        panic!("{decision:?}")
+    };
     let page = waiting.await.unwrap();
     assert!(begun.elapsed() < Duration::from_secs(20) && !page.changes.is_empty());
     for id in 1..=3 {
         let changes = all(&group.client(&Principal::Actuator("east".into()), &[id])).await;
         let revisions: Vec<u64> = changes.iter().map(|c| c.revision).collect();
-        assert_eq!(revisions, (1..=revisions.len() as u64).collect::<Vec<_>>(), "gapless on node {id}");
+        assert_eq!(
+            revisions,
+            (1..=revisions.len() as u64).collect::<Vec<_>>(),
+            "gapless on node {id}"
+        );
         assert_eq!(changes.last().unwrap().entry.id, permit.body.entry);
     }
-    let nothing = actuator.watch(all(&actuator).await.last().unwrap().revision, 200).await.unwrap();
+    let nothing = actuator
+        .watch(all(&actuator).await.last().unwrap().revision, 200)
+        .await
+        .unwrap();
     assert!(nothing.changes.is_empty() && !nothing.compacted);
 }
 
@@ -131,7 +186,9 @@ async fn watch_survives_failover_and_reports_compaction() {
     let mut seen = Vec::new();
     for n in 1..=2 {
         propose_on(&group, now, n).await;
-        let WatchEvent::Change(change) = watch.next().await.unwrap() else { panic!("compacted") };
+        let WatchEvent::Change(change) = watch.next().await.unwrap() else {
+            panic!("compacted")
+        };
         seen.push(change.revision);
         let leader = group.leader().await;
         group.stop(leader).await;
@@ -140,18 +197,29 @@ async fn watch_survives_failover_and_reports_compaction() {
     }
     let all = all(&watcher).await;
     while seen.len() < all.len() {
-        let WatchEvent::Change(change) = watch.next().await.unwrap() else { panic!("compacted") };
+        let WatchEvent::Change(change) = watch.next().await.unwrap() else {
+            panic!("compacted")
+        };
         assert_eq!(change.entry, all[seen.len()].entry);
         seen.push(change.revision);
     }
     assert_eq!(seen, (1..=all.len() as u64).collect::<Vec<_>>());
     assert_eq!(watch.revision(), all.len() as u64);
-    // A watcher with a revision of another ledger gets `Compacted` and continues from the current revision.
+    // A watcher with a revision of another ledger gets `Compacted` and continues from the current
+    // revision.
     let mut elsewhere = LedgerWatch::after(watcher, 1_000_000);
-    assert_eq!(elsewhere.next().await.unwrap(), WatchEvent::Compacted { revision: all.len() as u64 });
+    assert_eq!(
+        elsewhere.next().await.unwrap(),
+        WatchEvent::Compacted {
+            revision: all.len() as u64
+        }
+    );
     propose_on(&group, now, 30).await;
     let next = elsewhere.next().await.unwrap();
-    assert!(matches!(&next, WatchEvent::Change(change) if change.revision == all.len() as u64 + 1), "{next:?}");
+    assert!(
+        matches!(&next, WatchEvent::Change(change) if change.revision == all.len() as u64 + 1),
+        "{next:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -159,17 +227,36 @@ async fn only_its_actuator_receives_a_signed_permit() {
     let group = Group::start().await;
     let now = ready_to_act(&group).await;
     let decision = propose(&group, now).await;
-    let Decision::Permitted { permit } = decision else { panic!("{decision:?}") };
+    let Decision::Permitted { permit } = decision else {
+        panic!("{decision:?}")
+    };
     let entry: &EntryId = &permit.body.entry;
     let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
-    let shown = all(&actuator).await.into_iter().filter_map(|c| c.permit).next_back().expect("its permit is on the watch");
+    let shown = all(&actuator)
+        .await
+        .into_iter()
+        .filter_map(|c| c.permit)
+        .next_back()
+        .expect("its permit is on the watch");
     assert_eq!(shown, *permit);
     assert_eq!(actuator.permit(entry).await.unwrap(), *permit);
-    shown.verify(&pki::verifying_key(&group.pki()).unwrap()).unwrap();
-    for other in [Principal::Actuator("west".into()), Principal::Agent(AgentKind::Sre), Principal::Human("test".into())] {
+    shown
+        .verify(&pki::verifying_key(&group.pki()).unwrap())
+        .unwrap();
+    for other in [
+        Principal::Actuator("west".into()),
+        Principal::Agent(AgentKind::Sre),
+        Principal::Human("test".into()),
+    ] {
         let client = group.client(&other, &[1, 2, 3]);
-        assert!(all(&client).await.iter().all(|c| c.permit.is_none()), "{other}");
-        assert!(matches!(client.permit(entry).await, Err(PortError::Refused { .. })), "{other}");
+        assert!(
+            all(&client).await.iter().all(|c| c.permit.is_none()),
+            "{other}"
+        );
+        assert!(
+            matches!(client.permit(entry).await, Err(PortError::Refused { .. })),
+            "{other}"
+        );
     }
     // The permit can be claimed once. A retry of that claim gets the same answer.
     let actuator_epoch = epoch(&actuator, "actuator").await;
@@ -180,12 +267,40 @@ async fn only_its_actuator_receives_a_signed_permit() {
         before_digest: Digest::of(b"before"),
         audit_hash: Digest::of(b"audit"),
     };
-    let first = actuator.submit("claim".into(), Command::Claim { claim: claim.clone() }).await.unwrap();
+    let first = actuator
+        .submit(
+            "claim".into(),
+            Command::Claim {
+                claim: claim.clone(),
+            },
+        )
+        .await
+        .unwrap();
     assert!(matches!(first, Answer::Claimed { .. }), "{first:?}");
-    assert_eq!(actuator.submit("claim".into(), Command::Claim { claim: claim.clone() }).await.unwrap(), first);
-    let second = actuator.submit("claim again".into(), Command::Claim { claim }).await.unwrap();
+    assert_eq!(
+        actuator
+            .submit(
+                "claim".into(),
+                Command::Claim {
+                    claim: claim.clone()
+                }
+            )
+            .await
+            .unwrap(),
+        first
+    );
+    let second = actuator
+        .submit("claim again".into(), Command::Claim { claim })
+        .await
+        .unwrap();
     assert!(matches!(second, Answer::Refused { .. }), "{second:?} (I9)");
     let entries = actuator.entries(10).await.unwrap();
-    assert_eq!(entries.iter().find(|e| e.id == *entry).map(|e| e.state), Some(EntryState::Claimed));
-    assert!(matches!(actuator.permit(entry).await, Err(PortError::NotFound { .. })));
+    assert_eq!(
+        entries.iter().find(|e| e.id == *entry).map(|e| e.state),
+        Some(EntryState::Claimed)
+    );
+    assert!(matches!(
+        actuator.permit(entry).await,
+        Err(PortError::NotFound { .. })
+    ));
 }

@@ -32,7 +32,9 @@ pub mod answer {
 #[must_use]
 pub fn put_answer(leader: Option<&str>, payload: &[u8]) -> Vec<u8> {
     // A name that is too long for DNS is invalid, so leave it out.
-    let leader = leader.filter(|address| address.len() <= usize::from(u8::MAX)).unwrap_or_default();
+    let leader = leader
+        .filter(|address| address.len() <= usize::from(u8::MAX))
+        .unwrap_or_default();
     let mut body = Vec::with_capacity(1 + leader.len() + payload.len());
     body.push(leader.len() as u8);
     body.extend_from_slice(leader.as_bytes());
@@ -61,13 +63,23 @@ mod tests {
     fn answer_round_trips_and_truncated_answer_is_rejected() {
         for leader in [None, Some("node-2.example:7443")] {
             let body = Bytes::from(put_answer(leader, b"{}"));
-            assert_eq!(read_answer(body.clone()), Some((leader.map(str::to_owned), Bytes::from_static(b"{}"))));
+            assert_eq!(
+                read_answer(body.clone()),
+                Some((leader.map(str::to_owned), Bytes::from_static(b"{}")))
+            );
             for cut in 0..body.len() - 2 {
                 assert_eq!(read_answer(body.slice(..cut)), None, "cut at {cut}");
             }
         }
-        assert_eq!(read_answer(Bytes::from_static(&[1, 0xff])), None, "the address must be UTF-8");
+        assert_eq!(
+            read_answer(Bytes::from_static(&[1, 0xff])),
+            None,
+            "the address must be UTF-8"
+        );
         let long = "a".repeat(300);
-        assert_eq!(read_answer(put_answer(Some(&long), b"x").into()), Some((None, Bytes::from_static(b"x"))));
+        assert_eq!(
+            read_answer(put_answer(Some(&long), b"x").into()),
+            Some((None, Bytes::from_static(b"x")))
+        );
     }
 }

@@ -56,9 +56,21 @@ pub struct PendingCall {
 
 impl Connection {
     /// Starts a background task that drives the stream. Any greeting must already be done.
-    pub fn start(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, incoming: FrameReader) -> Arc<Self> {
-        let outbox = Outbox { bytes: Vec::new(), waiting: HashMap::new(), calls: 0, last_received: Instant::now(), ended: None };
-        let connection = Arc::new(Self { outbox: Mutex::new(outbox), wake: Notify::new() });
+    pub fn start(
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        incoming: FrameReader,
+    ) -> Arc<Self> {
+        let outbox = Outbox {
+            bytes: Vec::new(),
+            waiting: HashMap::new(),
+            calls: 0,
+            last_received: Instant::now(),
+            ended: None,
+        };
+        let connection = Arc::new(Self {
+            outbox: Mutex::new(outbox),
+            wake: Notify::new(),
+        });
         let driven = connection.clone();
         tokio::spawn(async move {
             let why = driven.drive(stream, incoming).await;
@@ -93,15 +105,22 @@ impl Connection {
             return Err(CallFailure::NotSent(format!("the connection ended: {why}")));
         }
         if outbox.waiting.len() >= CALLS_MAX || outbox.bytes.len() >= OUTBOX_MAX_BYTES {
-            return Err(CallFailure::NotSent("too many calls are queued or unanswered".to_owned()));
+            return Err(CallFailure::NotSent(
+                "too many calls are queued or unanswered".to_owned(),
+            ));
         }
         let call = outbox.calls;
-        frame::put(&mut outbox.bytes, call, kind, write).map_err(|e: FrameError| CallFailure::NotSent(e.to_string()))?;
+        frame::put(&mut outbox.bytes, call, kind, write)
+            .map_err(|e: FrameError| CallFailure::NotSent(e.to_string()))?;
         outbox.calls += 1;
         outbox.waiting.insert(call, answered);
         drop(outbox);
         self.wake.notify_one();
-        Ok(PendingCall { connection: self.clone(), call, answer })
+        Ok(PendingCall {
+            connection: self.clone(),
+            call,
+            answer,
+        })
     }
 
     /// Closes the connection. All waiting calls fail with `why`.
@@ -114,7 +133,11 @@ impl Connection {
         self.wake.notify_one();
     }
 
-    async fn drive(&self, mut stream: impl AsyncRead + AsyncWrite + Unpin, mut incoming: FrameReader) -> String {
+    async fn drive(
+        &self,
+        mut stream: impl AsyncRead + AsyncWrite + Unpin,
+        mut incoming: FrameReader,
+    ) -> String {
         let mut out = Vec::new();
         loop {
             {
@@ -186,7 +209,9 @@ impl PendingCall {
     pub async fn answer(self, timeout: Duration) -> Result<Frame, CallFailure> {
         match tokio::time::timeout(timeout, self.answer).await {
             Ok(Ok(frame)) => Ok(frame),
-            Ok(Err(_)) => Err(CallFailure::Ended(self.connection.outbox().ended.clone().unwrap_or_default())),
+            Ok(Err(_)) => Err(CallFailure::Ended(
+                self.connection.outbox().ended.clone().unwrap_or_default(),
+            )),
             Err(_) => {
                 self.connection.give_up(self.call);
                 Err(CallFailure::Timeout(timeout))
@@ -230,26 +255,43 @@ mod tests {
     async fn matches_answers_to_calls_and_fails_the_rest_on_close() {
         let (near, far) = tokio::io::duplex(1024);
         let connection = Connection::start(near, FrameReader::new());
-        let sent: Vec<_> = (0..10).map(|n| connection.send(n, hello).unwrap()).collect();
+        let sent: Vec<_> = (0..10)
+            .map(|n| connection.send(n, hello).unwrap())
+            .collect();
         answers_evens(far, 10).await;
         for (n, sent) in sent.into_iter().enumerate() {
             let answer = sent.answer(Duration::from_secs(10)).await;
             if n % 2 == 0 {
-                assert_eq!(answer, Ok(Frame { call: n as u64, kind: n as u8 + 1, body: Bytes::from_static(b"hello") }));
+                assert_eq!(
+                    answer,
+                    Ok(Frame {
+                        call: n as u64,
+                        kind: n as u8 + 1,
+                        body: Bytes::from_static(b"hello")
+                    })
+                );
             } else {
                 assert!(matches!(answer, Err(CallFailure::Ended(_))), "{answer:?}");
             }
         }
         assert!(!connection.is_open());
-        assert!(matches!(connection.send(1, hello), Err(CallFailure::NotSent(_))));
+        assert!(matches!(
+            connection.send(1, hello),
+            Err(CallFailure::NotSent(_))
+        ));
     }
 
     #[tokio::test]
     async fn limits_pending_calls() {
         let (near, _far) = tokio::io::duplex(16);
         let connection = Connection::start(near, FrameReader::new());
-        let sent: Vec<_> = (0..CALLS_MAX).map(|_| connection.send(1, hello).unwrap()).collect();
-        assert!(matches!(connection.send(1, hello), Err(CallFailure::NotSent(_))));
+        let sent: Vec<_> = (0..CALLS_MAX)
+            .map(|_| connection.send(1, hello).unwrap())
+            .collect();
+        assert!(matches!(
+            connection.send(1, hello),
+            Err(CallFailure::NotSent(_))
+        ));
         drop(sent);
     }
 }

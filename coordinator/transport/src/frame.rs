@@ -58,7 +58,14 @@ pub fn put<E: std::fmt::Display>(
     out.push(kind);
     let written = write(out).map_err(|e| FrameError::Body(e.to_string()));
     let len = out.len().saturating_sub(start + 4);
-    let fits = if len > FRAME_MAX_BYTES { Err(FrameError::Long { len, max: FRAME_MAX_BYTES }) } else { Ok(()) };
+    let fits = if len > FRAME_MAX_BYTES {
+        Err(FrameError::Long {
+            len,
+            max: FRAME_MAX_BYTES,
+        })
+    } else {
+        Ok(())
+    };
     if let Err(error) = written.and(fits) {
         out.truncate(start);
         return Err(error);
@@ -78,13 +85,19 @@ impl FrameReader {
     /// For a connection before its greeting: accepts only short frames.
     #[must_use]
     pub fn new() -> Self {
-        Self { bytes: BytesMut::new(), max_bytes: GREETING_MAX_BYTES }
+        Self {
+            bytes: BytesMut::new(),
+            max_bytes: GREETING_MAX_BYTES,
+        }
     }
 
     /// Accepts frames up to `max_bytes` from the start.
     #[must_use]
     pub fn up_to(max_bytes: usize) -> Self {
-        Self { bytes: BytesMut::new(), max_bytes }
+        Self {
+            bytes: BytesMut::new(),
+            max_bytes,
+        }
     }
 
     /// Accepts long frames from now on.
@@ -106,10 +119,15 @@ impl FrameReader {
     /// Returns an error if the data is not a valid frame. The connection
     /// cannot be used any further.
     pub fn frame(&mut self) -> Result<Option<Frame>, FrameError> {
-        let Some(head) = self.bytes.first_chunk::<4>() else { return Ok(None) };
+        let Some(head) = self.bytes.first_chunk::<4>() else {
+            return Ok(None);
+        };
         let len = u32::from_le_bytes(*head) as usize;
         if len > self.max_bytes {
-            return Err(FrameError::Long { len, max: self.max_bytes });
+            return Err(FrameError::Long {
+                len,
+                max: self.max_bytes,
+            });
         }
         if len < HEAD_BYTES - 4 {
             return Err(FrameError::Short(len));
@@ -120,7 +138,11 @@ impl FrameReader {
         let mut frame = self.bytes.split_to(4 + len).freeze();
         frame.advance(4);
         let (call, kind) = (frame.get_u64_le(), frame.get_u8());
-        Ok(Some(Frame { call, kind, body: frame }))
+        Ok(Some(Frame {
+            call,
+            kind,
+            body: frame,
+        }))
     }
 }
 
@@ -157,20 +179,38 @@ mod tests {
                     found.push(frame);
                 }
             }
-            let expected =
-                [Frame { call: 1, kind: 7, body: Bytes::new() }, Frame { call: u64::MAX, kind: 8, body: Bytes::from_static(b"some more") }];
+            let expected = [
+                Frame {
+                    call: 1,
+                    kind: 7,
+                    body: Bytes::new(),
+                },
+                Frame {
+                    call: u64::MAX,
+                    kind: 8,
+                    body: Bytes::from_static(b"some more"),
+                },
+            ];
             assert_eq!(found, expected, "cut at {cut}");
         }
     }
 
     #[tokio::test]
     async fn rejects_invalid_lengths_before_buffering() {
-        for (len, greeted) in [(GREETING_MAX_BYTES + 1, false), (FRAME_MAX_BYTES + 1, true), (u32::MAX as usize, true), (3, true)] {
+        for (len, greeted) in [
+            (GREETING_MAX_BYTES + 1, false),
+            (FRAME_MAX_BYTES + 1, true),
+            (u32::MAX as usize, true),
+            (3, true),
+        ] {
             let mut incoming = FrameReader::new();
             if greeted {
                 incoming.allow_large_frames();
             }
-            incoming.read(&mut &(len as u32).to_le_bytes()[..]).await.unwrap();
+            incoming
+                .read(&mut &(len as u32).to_le_bytes()[..])
+                .await
+                .unwrap();
             assert!(incoming.frame().is_err(), "{len}");
         }
     }

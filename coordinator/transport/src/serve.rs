@@ -41,7 +41,9 @@ pub async fn run(
     let mut out = Vec::new();
     loop {
         while working.len() < CALLS_MAX {
-            let Some(frame) = incoming.frame().map_err(|e| e.to_string())? else { break };
+            let Some(frame) = incoming.frame().map_err(|e| e.to_string())? else {
+                break;
+            };
             let call = frame.call;
             let mut work = begin(frame);
             // Poll without Tokio's cooperative budget. An exhausted budget could delay this

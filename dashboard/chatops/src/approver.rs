@@ -45,7 +45,10 @@ impl<C> PerPerson<C> {
     fn of(&self, person: &ApproverName) -> PortResult<&C> {
         let name = person.person();
         self.0.get(name.as_str()).ok_or_else(|| {
-            PortError::refused(format!("the coordinator as human:{name}"), "there is no certificate for this person; issue one and restart")
+            PortError::refused(
+                format!("the coordinator as human:{name}"),
+                "there is no certificate for this person; issue one and restart",
+            )
         })
     }
 }
@@ -59,10 +62,27 @@ impl<C: Coordinator + 'static> Approver for PerPerson<C> {
         digest: Digest,
         stop_epoch: u64,
     ) -> PortResult<Answer> {
-        self.of(person)?.submit(request_id, Command::Approve { entry, digest, stop_epoch }).await
+        self.of(person)?
+            .submit(
+                request_id,
+                Command::Approve {
+                    entry,
+                    digest,
+                    stop_epoch,
+                },
+            )
+            .await
     }
 
-    async fn deny(&self, person: &ApproverName, request_id: RequestId, entry: EntryId, why: String) -> PortResult<Answer> {
-        self.of(person)?.submit(request_id, Command::Deny { entry, why }).await
+    async fn deny(
+        &self,
+        person: &ApproverName,
+        request_id: RequestId,
+        entry: EntryId,
+        why: String,
+    ) -> PortResult<Answer> {
+        self.of(person)?
+            .submit(request_id, Command::Deny { entry, why })
+            .await
     }
 }

@@ -18,9 +18,20 @@ impl Dashboard {
             return Ok(Self(None));
         }
         let url = Url::parse(text).map_err(|e| format!("is not a valid URL: {e}"))?;
-        let plain = url.username().is_empty() && url.password().is_none() && url.query().is_none() && url.fragment().is_none();
-        if text.len() > 1024 || !matches!(url.scheme(), "http" | "https") || url.host_str().is_none() || !plain {
-            return Err("must be an http or https URL of at most 1024 characters, without credentials, query or fragment".to_owned());
+        let plain = url.username().is_empty()
+            && url.password().is_none()
+            && url.query().is_none()
+            && url.fragment().is_none();
+        if text.len() > 1024
+            || !matches!(url.scheme(), "http" | "https")
+            || url.host_str().is_none()
+            || !plain
+        {
+            return Err(
+                "must be an http or https URL of at most 1024 characters, without credentials, \
+                 query or fragment"
+                    .to_owned(),
+            );
         }
         Ok(Self(Some(url)))
     }
@@ -60,13 +71,28 @@ mod tests {
     #[test]
     fn builds_links() {
         let dashboard = Dashboard::new("https://picket.example/ops").unwrap();
-        assert_eq!(dashboard.entry(&"act-7".into()).unwrap(), "https://picket.example/ops#/entry/act-7");
-        assert_eq!(dashboard.incident(&"api-7".into()).unwrap(), "https://picket.example/ops#/incident/api-7");
-        assert_eq!(dashboard.parts().unwrap(), "https://picket.example/ops#/parts");
+        assert_eq!(
+            dashboard.entry(&"act-7".into()).unwrap(),
+            "https://picket.example/ops#/entry/act-7"
+        );
+        assert_eq!(
+            dashboard.incident(&"api-7".into()).unwrap(),
+            "https://picket.example/ops#/incident/api-7"
+        );
+        assert_eq!(
+            dashboard.parts().unwrap(),
+            "https://picket.example/ops#/parts"
+        );
         let odd = dashboard.entry(&"a|b>c\n".into()).unwrap();
         assert!(!odd.contains(['|', '>', '\n']), "{odd}");
         assert_eq!(Dashboard::new("").unwrap().entry(&"act-7".into()), None);
-        for bad in ["picket", "ftp://a", "https://a:b@c", "https://a/?q", "javascript:alert(1)"] {
+        for bad in [
+            "picket",
+            "ftp://a",
+            "https://a:b@c",
+            "https://a/?q",
+            "javascript:alert(1)",
+        ] {
             assert!(Dashboard::new(bad).is_err(), "{bad}");
         }
     }

@@ -1,4 +1,5 @@
-//! Posts and reads JSON with a deadline, a size limit for the response, and retries after temporary errors.
+//! Posts and reads JSON with a deadline, a size limit for the response, and retries after temporary
+//! errors.
 
 use crate::retry::RetryLimits;
 use picket_core::ports::{PortError, PortResult};
@@ -57,7 +58,9 @@ impl Reply {
         match self.status {
             200..300 => Disposition::Done,
             408 | 429 | 500..600 => Disposition::Retry(why()),
-            404 | 410 => Disposition::Fail(PortError::NotFound { what: format!("{what} ({})", why()) }),
+            404 | 410 => Disposition::Fail(PortError::NotFound {
+                what: format!("{what} ({})", why()),
+            }),
             _ => Disposition::Fail(PortError::refused(what, why())),
         }
     }
@@ -74,7 +77,10 @@ impl Http {
             .connect_timeout(deadline)
             .timeout(deadline)
             .build()
-            .map_err(|e| PortError::Unavailable { what: "the HTTP client".into(), why: e.without_url().to_string() })?;
+            .map_err(|e| PortError::Unavailable {
+                what: "the HTTP client".into(),
+                why: e.without_url().to_string(),
+            })?;
         Ok(Self { client, backoff })
     }
 
@@ -82,8 +88,8 @@ impl Http {
     /// Errors never contain the address, because the address of an incoming webhook is a secret.
     ///
     /// # Errors
-    /// Returns the error from `classify`; `Full` if the receiver requests a longer delay than one call
-    /// waits; `Unavailable` or `Timeout` after the last attempt.
+    /// Returns the error from `classify`; `Full` if the receiver requests a longer delay than one
+    /// call waits; `Unavailable` or `Timeout` after the last attempt.
     pub async fn post(
         &self,
         what: &str,
@@ -93,8 +99,14 @@ impl Http {
         classify: impl Fn(&Reply) -> Disposition + Send + Sync,
     ) -> PortResult<Reply> {
         let body = body.to_string();
-        let request = || self.client.post(to.clone()).header(header::CONTENT_TYPE, "application/json; charset=utf-8").body(body.clone());
-        self.call(what, bearer, request, REPLY_BYTES_MAX, classify).await
+        let request = || {
+            self.client
+                .post(to.clone())
+                .header(header::CONTENT_TYPE, "application/json; charset=utf-8")
+                .body(body.clone())
+        };
+        self.call(what, bearer, request, REPLY_BYTES_MAX, classify)
+            .await
     }
 
     /// Sends a GET request, with the same retries as [`Http::post`].
@@ -108,7 +120,14 @@ impl Http {
         bearer: Option<&Secret>,
         classify: impl Fn(&Reply) -> Disposition + Send + Sync,
     ) -> PortResult<Reply> {
-        self.call(what, bearer, || self.client.get(from.clone()), LIST_BYTES_MAX, classify).await
+        self.call(
+            what,
+            bearer,
+            || self.client.get(from.clone()),
+            LIST_BYTES_MAX,
+            classify,
+        )
+        .await
     }
 
     async fn call(
@@ -127,32 +146,62 @@ impl Http {
                 Ok(reply) => match classify(&reply) {
                     Disposition::Done => return Ok(reply),
                     Disposition::Fail(error) => return Err(error),
-                    Disposition::Retry(why) => (PortError::Unavailable { what: what.to_owned(), why }, reply.retry_after_ms),
+                    Disposition::Retry(why) => (
+                        PortError::Unavailable {
+                            what: what.to_owned(),
+                            why,
+                        },
+                        reply.retry_after_ms,
+                    ),
                 },
                 Err(error) => (error, None),
             };
-            match (self.backoff.wait_ms(tried, requested_ms, rand::random()), requested_ms) {
+            match (
+                self.backoff.wait_ms(tried, requested_ms, rand::random()),
+                requested_ms,
+            ) {
                 (Some(wait_ms), _) => tokio::time::sleep(Duration::from_millis(wait_ms)).await,
-                (None, Some(retry_after_ms)) => return Err(PortError::Full { what: what.to_owned(), retry_after_ms }),
+                (None, Some(retry_after_ms)) => {
+                    return Err(PortError::Full {
+                        what: what.to_owned(),
+                        retry_after_ms,
+                    });
+                }
                 (None, None) => return Err(failed),
             }
         }
     }
 
-    async fn send_once(what: &str, mut request: RequestBuilder, bearer: Option<&Secret>, bytes_max: usize) -> PortResult<Reply> {
+    async fn send_once(
+        what: &str,
+        mut request: RequestBuilder,
+        bearer: Option<&Secret>,
+        bytes_max: usize,
+    ) -> PortResult<Reply> {
         let failed = |error: reqwest::Error| {
             if error.is_timeout() {
-                PortError::Timeout { what: what.to_owned() }
+                PortError::Timeout {
+                    what: what.to_owned(),
+                }
             } else {
-                PortError::Unavailable { what: what.to_owned(), why: picket_http::describe(error) }
+                PortError::Unavailable {
+                    what: what.to_owned(),
+                    why: picket_http::describe(error),
+                }
             }
         };
         if let Some(token) = bearer {
             request = request.bearer_auth(token.expose());
         }
-        let response = picket_http::send(request, bytes_max).await.map_err(failed)?;
+        let response = picket_http::send(request, bytes_max)
+            .await
+            .map_err(failed)?;
         let retry_after_ms = response.retry_after().map(|delay| delay.as_millis() as u64);
-        Ok(Reply { status: response.status, retry_after_ms, body: response.body })
+        Ok(Reply {
+            status: response.status,
+            retry_after_ms,
+            body: response.body,
+        })
     }
 }
 

@@ -26,8 +26,15 @@ impl PersonName {
     /// # Errors
     /// Returns why the name is invalid.
     pub fn new(text: &str) -> Result<Self, String> {
-        let good = (1..=64).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-@".contains(&b));
-        if good { Ok(Self(text.to_owned())) } else { Err("must be 1 to 64 letters, digits, `.`, `_`, `-` or `@`".to_owned()) }
+        let good = (1..=64).contains(&text.len())
+            && text
+                .bytes()
+                .all(|b| b.is_ascii_alphanumeric() || b"._-@".contains(&b));
+        if good {
+            Ok(Self(text.to_owned()))
+        } else {
+            Err("must be 1 to 64 letters, digits, `.`, `_`, `-` or `@`".to_owned())
+        }
     }
 
     #[must_use]
@@ -54,8 +61,14 @@ impl SlackUser {
     pub fn new(text: &str) -> Result<Self, String> {
         let good = (3..=32).contains(&text.len())
             && text.starts_with(['U', 'W'])
-            && text.bytes().all(|b| b.is_ascii_uppercase() || b.is_ascii_digit());
-        if good { Ok(Self(text.to_owned())) } else { Err("is not a Slack member id such as U012AB3CD".to_owned()) }
+            && text
+                .bytes()
+                .all(|b| b.is_ascii_uppercase() || b.is_ascii_digit());
+        if good {
+            Ok(Self(text.to_owned()))
+        } else {
+            Err("is not a Slack member id such as U012AB3CD".to_owned())
+        }
     }
 
     #[must_use]
@@ -85,7 +98,10 @@ impl ApproverName {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotAnApprover {
     /// The account is not mapped to a person.
-    #[error("this Slack account is not mapped to a person; ask your Picket administrator to add it to `slack.people`")]
+    #[error(
+        "this Slack account is not mapped to a person; ask your Picket administrator to add it to \
+         `slack.people`"
+    )]
     Unknown,
     /// The person has the role `viewer`.
     #[error("{0} cannot approve or deny with the role `viewer`")]
@@ -101,7 +117,12 @@ impl Directory {
     /// settings contain no duplicates.
     #[must_use]
     pub fn new(people: impl IntoIterator<Item = (SlackUser, PersonName, Role)>) -> Self {
-        Self(people.into_iter().map(|(user, person, role)| (user, (person, role))).collect())
+        Self(
+            people
+                .into_iter()
+                .map(|(user, person, role)| (user, (person, role)))
+                .collect(),
+        )
     }
 
     /// Returns the person who decides when this account presses a button.
@@ -119,7 +140,12 @@ impl Directory {
     /// Returns all people with the approver role. Each of them needs a certificate.
     #[must_use]
     pub fn approvers(&self) -> Vec<PersonName> {
-        let mut names: Vec<_> = self.0.values().filter(|(_, role)| *role == Role::Approver).map(|(name, _)| name.clone()).collect();
+        let mut names: Vec<_> = self
+            .0
+            .values()
+            .filter(|(_, role)| *role == Role::Approver)
+            .map(|(name, _)| name.clone())
+            .collect();
         names.sort();
         names.dedup();
         names
@@ -139,9 +165,18 @@ mod tests {
             (user("U2AB"), person("lee"), Role::Viewer),
             (user("W3AB"), person("kim"), Role::Approver),
         ]);
-        assert_eq!(directory.approver(&user("U1AB")).unwrap().person().as_str(), "kim");
-        assert_eq!(directory.approver(&user("U2AB")), Err(NotAnApprover::Viewer(person("lee"))));
-        assert_eq!(directory.approver(&user("U9AB")), Err(NotAnApprover::Unknown));
+        assert_eq!(
+            directory.approver(&user("U1AB")).unwrap().person().as_str(),
+            "kim"
+        );
+        assert_eq!(
+            directory.approver(&user("U2AB")),
+            Err(NotAnApprover::Viewer(person("lee")))
+        );
+        assert_eq!(
+            directory.approver(&user("U9AB")),
+            Err(NotAnApprover::Unknown)
+        );
         assert_eq!(directory.approvers(), [person("kim")]);
     }
 

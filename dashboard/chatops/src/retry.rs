@@ -19,16 +19,23 @@ const RETRY_AFTER_MAX_MS: u64 = 60_000;
 
 impl RetryLimits {
     /// Returns the delay after `tried` failed attempts (at least 1), in milliseconds. Returns
-    /// `None` after the last attempt, or if the receiver requests more than a minute. `requested_ms`
-    /// is the requested delay (`Retry-After`); the result is never shorter. `draw` is a random
-    /// number between 0 and 1.
+    /// `None` after the last attempt, or if the receiver requests more than a minute.
+    /// `requested_ms` is the requested delay (`Retry-After`); the result is never shorter. `draw`
+    /// is a random number between 0 and 1.
     #[must_use]
     pub fn wait_ms(&self, tried: u32, requested_ms: Option<u64>, draw: f64) -> Option<u64> {
         if tried >= self.attempts || requested_ms.is_some_and(|asked| asked > RETRY_AFTER_MAX_MS) {
             return None;
         }
-        let backoff = Backoff { first_ms: self.base_ms, max_ms: self.cap_ms };
-        Some(backoff.delay_after(tried, requested_ms.map(Duration::from_millis), draw).as_millis() as u64)
+        let backoff = Backoff {
+            first_ms: self.base_ms,
+            max_ms: self.cap_ms,
+        };
+        Some(
+            backoff
+                .delay_after(tried, requested_ms.map(Duration::from_millis), draw)
+                .as_millis() as u64,
+        )
     }
 }
 
@@ -36,11 +43,17 @@ impl RetryLimits {
 mod tests {
     use super::*;
 
-    const BACKOFF: RetryLimits = RetryLimits { base_ms: 200, cap_ms: 1000, attempts: 5 };
+    const BACKOFF: RetryLimits = RetryLimits {
+        base_ms: 200,
+        cap_ms: 1000,
+        attempts: 5,
+    };
 
     #[test]
     fn waits_grow_to_the_cap_and_end() {
-        let waits: Vec<_> = (1..=5).map(|tried| BACKOFF.wait_ms(tried, None, 1.0)).collect();
+        let waits: Vec<_> = (1..=5)
+            .map(|tried| BACKOFF.wait_ms(tried, None, 1.0))
+            .collect();
         assert_eq!(waits, [Some(200), Some(400), Some(800), Some(1000), None]);
         assert_eq!(BACKOFF.wait_ms(2, None, 0.0), Some(200));
         assert_eq!(BACKOFF.wait_ms(1, None, f64::NAN), Some(200));

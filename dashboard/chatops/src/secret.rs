@@ -16,11 +16,20 @@ const BYTES_MAX: u64 = 4096;
 pub fn read_secret(path: &Path) -> PortResult<Secret> {
     let what = || format!("the secret file {}", path.display());
     let refused = |why: &str| PortError::refused(what(), why);
-    let unavailable = |e: std::io::Error| PortError::Unavailable { what: what(), why: format!("{e}; is it mounted and readable?") };
+    let unavailable = |e: std::io::Error| PortError::Unavailable {
+        what: what(),
+        why: format!("{e}; is it mounted and readable?"),
+    };
     let mut bytes = Vec::new();
-    std::fs::File::open(path).map_err(unavailable)?.take(BYTES_MAX + 1).read_to_end(&mut bytes).map_err(unavailable)?;
+    std::fs::File::open(path)
+        .map_err(unavailable)?
+        .take(BYTES_MAX + 1)
+        .read_to_end(&mut bytes)
+        .map_err(unavailable)?;
     if bytes.len() as u64 > BYTES_MAX {
-        return Err(refused("it is longer than 4096 bytes; the file must contain only the token"));
+        return Err(refused(
+            "it is longer than 4096 bytes; the file must contain only the token",
+        ));
     }
     let text = picket_files::text::decode(&bytes).map_err(|why| refused(&format!("it {why}")))?;
     let text = text.trim();
@@ -28,7 +37,9 @@ pub fn read_secret(path: &Path) -> PortResult<Secret> {
         return Err(refused("it is empty"));
     }
     if text.chars().any(|c| c.is_whitespace() || c.is_control()) {
-        return Err(refused("it contains more than one word; the file must contain only the token"));
+        return Err(refused(
+            "it contains more than one word; the file must contain only the token",
+        ));
     }
     Ok(Secret::new(text))
 }
@@ -45,12 +56,26 @@ mod tests {
             std::fs::write(&path, content).unwrap();
             read_secret(&path)
         };
-        for saved in [&b" abc123\n"[..], b"\xef\xbb\xbfabc123\r\n", b"\xff\xfea\0b\0c\x001\x002\x003\0"] {
+        for saved in [
+            &b" abc123\n"[..],
+            b"\xef\xbb\xbfabc123\r\n",
+            b"\xff\xfea\0b\0c\x001\x002\x003\0",
+        ] {
             assert_eq!(read(saved).unwrap().expose(), "abc123");
         }
-        for bad in [&b""[..], b"\n", b"one two", b"a\x01b", b"\xff\xfe", &[b'a'; 5000]] {
+        for bad in [
+            &b""[..],
+            b"\n",
+            b"one two",
+            b"a\x01b",
+            b"\xff\xfe",
+            &[b'a'; 5000],
+        ] {
             assert!(matches!(read(bad), Err(PortError::Refused { .. })));
         }
-        assert!(matches!(read_secret(&folder.path().join("missing")), Err(PortError::Unavailable { .. })));
+        assert!(matches!(
+            read_secret(&folder.path().join("missing")),
+            Err(PortError::Unavailable { .. })
+        ));
     }
 }

@@ -48,13 +48,21 @@ use tokio::task::JoinSet;
 /// Deadline of one attempt to post a message.
 const POST_DEADLINE: Duration = Duration::from_secs(5);
 /// Retries within one call.
-const POST_BACKOFF: RetryLimits = RetryLimits { base_ms: 500, cap_ms: 4000, attempts: 4 };
+const POST_BACKOFF: RetryLimits = RetryLimits {
+    base_ms: 500,
+    cap_ms: 4000,
+    attempts: 4,
+};
 /// Maximum number of button presses in progress.
 const PRESSES_MAX: u32 = 64;
 /// How long a shutdown waits for button presses in progress.
 const END_DEADLINE: Duration = Duration::from_secs(20);
 /// Pauses after failed attempts to follow the ledger.
-const FOLLOW_BACKOFF: RetryLimits = RetryLimits { base_ms: 500, cap_ms: 10_000, attempts: u32::MAX };
+const FOLLOW_BACKOFF: RetryLimits = RetryLimits {
+    base_ms: 500,
+    cap_ms: 10_000,
+    attempts: u32::MAX,
+};
 
 /// The chat and paging service, ready to run.
 pub struct ChatOps<A> {
@@ -85,18 +93,33 @@ struct Answers {
 }
 
 impl Answers {
-    fn open(settings: &AnswerSettings, folder: &Path, http: &Http, dashboard: &Dashboard, wall: &Clock) -> PortResult<Self> {
+    fn open(
+        settings: &AnswerSettings,
+        folder: &Path,
+        http: &Http,
+        dashboard: &Dashboard,
+        wall: &Clock,
+    ) -> PortResult<Self> {
         let mut servers = BTreeMap::new();
         for one in &settings.silences {
-            servers.insert(ClusterName::from(one.cluster.as_str()), Alertmanager::new(http.clone(), one)?);
+            servers.insert(
+                ClusterName::from(one.cluster.as_str()),
+                Alertmanager::new(http.clone(), one)?,
+            );
         }
-        let grafana = (!settings.grafana.url.is_empty()).then(|| GrafanaAnnotations::new(http.clone(), &settings.grafana)).transpose()?;
+        let grafana = (!settings.grafana.url.is_empty())
+            .then(|| GrafanaAnnotations::new(http.clone(), &settings.grafana))
+            .transpose()?;
         Ok(Self {
             answer_log: Arc::new(AnswerLog::open(folder.join("answered.json"))?),
             grafana,
             thread: None,
             has_silences: !servers.is_empty(),
-            silences: Arc::new(Silences::open(folder.join("silences.json"), servers, wall.clone())?),
+            silences: Arc::new(Silences::open(
+                folder.join("silences.json"),
+                servers,
+                wall.clone(),
+            )?),
             slack: None,
             dashboard: dashboard.clone(),
             wall: wall.clone(),
@@ -137,13 +160,22 @@ impl<A: Approver> ChatOps<A> {
     /// # Errors
     /// Returns an error if the settings are invalid, a secret or the folder cannot be read, or the
     /// address cannot be bound. It names the key or file.
-    pub async fn start(settings: &ChatOpsSettings, folder: &Path, approver: A, clocks: Clocks) -> PortResult<Self> {
+    pub async fn start(
+        settings: &ChatOpsSettings,
+        folder: &Path,
+        approver: A,
+        clocks: Clocks,
+    ) -> PortResult<Self> {
         let refused = |what: &str, why: String| PortError::refused(what, why);
         if let Some(problem) = settings.problems("chatops").into_iter().next() {
             return Err(refused(&problem.key, problem.why));
         }
-        std::fs::create_dir_all(folder).map_err(|e| PortError::Unavailable { what: folder.display().to_string(), why: e.to_string() })?;
-        let dashboard = Dashboard::new(&settings.dashboard_url).map_err(|why| refused("chatops.dashboard_url", why))?;
+        std::fs::create_dir_all(folder).map_err(|e| PortError::Unavailable {
+            what: folder.display().to_string(),
+            why: e.to_string(),
+        })?;
+        let dashboard = Dashboard::new(&settings.dashboard_url)
+            .map_err(|why| refused("chatops.dashboard_url", why))?;
         let http = Http::new(POST_DEADLINE, POST_BACKOFF)?;
         let mut chat = Self {
             store: Arc::new(Store::open(folder.join("told.json"))?),
@@ -159,27 +191,61 @@ impl<A: Approver> ChatOps<A> {
             reporter: Arc::new(()),
             answers: Answers::open(&settings.answers, folder, &http, &dashboard, &clocks.wall)?,
         };
-        chat.add_slack(&settings.slack, folder, &http, &dashboard, approver, &clocks).await?;
+        chat.add_slack(
+            &settings.slack,
+            folder,
+            &http,
+            &dashboard,
+            approver,
+            &clocks,
+        )
+        .await?;
         if !settings.teams.webhook.is_empty() {
-            chat.add(TeamsDelivery::new(http.clone(), &settings.teams.webhook, dashboard.clone(), clocks.run.clone())?);
+            chat.add(TeamsDelivery::new(
+                http.clone(),
+                &settings.teams.webhook,
+                dashboard.clone(),
+                clocks.run.clone(),
+            )?);
         }
         if !settings.pagerduty.routing_key_file.is_empty() {
             let key = read_secret(Path::new(&settings.pagerduty.routing_key_file))?;
-            chat.add(PagerDutyDelivery::new(http, &settings.pagerduty.url, key, dashboard, clocks.wall)?);
+            chat.add(PagerDutyDelivery::new(
+                http,
+                &settings.pagerduty.url,
+                key,
+                dashboard,
+                clocks.wall,
+            )?);
         }
-        if let Some((client, _)) = chat.answers.slack.as_ref().filter(|_| !settings.answers.thread_in.is_empty()) {
-            chat.answers.thread = Some(ThreadReplies::new(client.clone(), &settings.answers.thread_in, chat.answers.dashboard.clone()));
+        if let Some((client, _)) = chat
+            .answers
+            .slack
+            .as_ref()
+            .filter(|_| !settings.answers.thread_in.is_empty())
+        {
+            chat.answers.thread = Some(ThreadReplies::new(
+                client.clone(),
+                &settings.answers.thread_in,
+                chat.answers.dashboard.clone(),
+            ));
         }
         let channels: Vec<Channel> = chat.queues.iter().map(|queue| queue.channel()).collect();
-        chat.store.change(|sent_log| sent_log.retain_channels(&channels))?;
-        chat.parts_store.change(|sent_log| sent_log.retain_channels(&channels))?;
+        chat.store
+            .change(|sent_log| sent_log.retain_channels(&channels))?;
+        chat.parts_store
+            .change(|sent_log| sent_log.retain_channels(&channels))?;
         Ok(chat)
     }
 
     /// Also reports components of the mesh that have had a problem for `grace_period`.
     #[must_use]
     pub fn with_parts(self, parts: PartsView, grace_period: Duration) -> Self {
-        Self { parts, grace_period, ..self }
+        Self {
+            parts,
+            grace_period,
+            ..self
+        }
     }
 
     /// Also reports these problems of workloads, and when they are over.
@@ -191,21 +257,49 @@ impl<A: Approver> ChatOps<A> {
     /// Starts to answer alerts, as configured. Needs a Tokio runtime.
     #[must_use]
     pub fn answering<B: Bus + Clone + 'static>(mut self, with: AnswerContext<B>) -> Self {
-        let AnswerContext { bus, service_of, signer_of, pace } = with;
-        let Answers { answer_log, grafana, thread, silences, has_silences, slack, dashboard, wall } = &mut self.answers;
+        let AnswerContext {
+            bus,
+            service_of,
+            signer_of,
+            pace,
+        } = with;
+        let Answers {
+            answer_log,
+            grafana,
+            thread,
+            silences,
+            has_silences,
+            slack,
+            dashboard,
+            wall,
+        } = &mut self.answers;
         if let Some(grafana) = grafana.take() {
-            self.workers.spawn(Answerer::new(bus.clone(), grafana, answer_log.clone(), pace).run());
+            self.workers
+                .spawn(Answerer::new(bus.clone(), grafana, answer_log.clone(), pace).run());
         }
         if let Some(thread) = thread.take() {
-            self.workers.spawn(Answerer::new(bus.clone(), thread, answer_log.clone(), pace).run());
+            self.workers
+                .spawn(Answerer::new(bus.clone(), thread, answer_log.clone(), pace).run());
         }
         if *has_silences {
             let (silences, clock) = (silences.clone(), self.clock.clone());
-            let requests = SilenceRequests { bus: bus.clone(), silences: silences.clone(), wall: wall.clone(), signer_of };
-            let proposals =
-                SilenceProposals { bus: bus.clone(), silences, service_of, slack: slack.take(), dashboard: dashboard.clone(), clock };
+            let requests = SilenceRequests {
+                bus: bus.clone(),
+                silences: silences.clone(),
+                wall: wall.clone(),
+                signer_of,
+            };
+            let proposals = SilenceProposals {
+                bus: bus.clone(),
+                silences,
+                service_of,
+                slack: slack.take(),
+                dashboard: dashboard.clone(),
+                clock,
+            };
             self.workers.spawn(requests.run());
-            self.workers.spawn(Answerer::new(bus, proposals, answer_log.clone(), pace).run());
+            self.workers
+                .spawn(Answerer::new(bus, proposals, answer_log.clone(), pace).run());
         }
         self
     }
@@ -227,7 +321,8 @@ impl<A: Approver> ChatOps<A> {
     ) -> PortResult<()> {
         let transport = if !slack.bot_token_file.is_empty() {
             let file = TokenFile::open(&slack.bot_token_file);
-            let token = file.map_err(|e| PortError::refused("chatops.slack.bot_token_file", e.to_string()))?;
+            let token = file
+                .map_err(|e| PortError::refused("chatops.slack.bot_token_file", e.to_string()))?;
             Transport::bot(token, &slack.channel, &slack.api_url)?
         } else if !slack.webhook.is_empty() {
             Transport::webhook(&slack.webhook)?
@@ -240,8 +335,8 @@ impl<A: Approver> ChatOps<A> {
             let seal = ButtonKey::read_or_create(&folder.join("button.key"), &rand::random())?;
             key = Some(seal.clone());
             let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
-            let origin =
-                ResponseOrigin::new(&slack.response_origin).map_err(|why| PortError::refused("chatops.slack.response_origin", why))?;
+            let origin = ResponseOrigin::new(&slack.response_origin)
+                .map_err(|why| PortError::refused("chatops.slack.response_origin", why))?;
             let handler = PressHandler {
                 signing: read_secret(Path::new(&slack.signing_secret_file))?,
                 key: seal,
@@ -249,7 +344,11 @@ impl<A: Approver> ChatOps<A> {
                 approver,
                 client: client.clone(),
                 entry_cache: self.entry_cache.clone(),
-                expected: AllowedSource { team: some(&slack.team), app: some(&slack.app), origin },
+                expected: AllowedSource {
+                    team: some(&slack.team),
+                    app: some(&slack.app),
+                    origin,
+                },
                 dashboard: dashboard.clone(),
                 clock: clocks.run.clone(),
                 wall: clocks.wall.clone(),
@@ -259,13 +358,25 @@ impl<A: Approver> ChatOps<A> {
                 presses: PressLimiter::new(PRESSES_MAX),
                 silences: self.answers.silences.clone(),
             };
-            let unavailable =
-                |e: std::io::Error| PortError::Unavailable { what: format!("chatops.slack.listen {}", slack.listen), why: e.to_string() };
-            let listener = TcpListener::bind(&slack.listen).await.map_err(unavailable)?;
-            self.server = Some(Server { listener, handler: Arc::new(handler) });
+            let unavailable = |e: std::io::Error| PortError::Unavailable {
+                what: format!("chatops.slack.listen {}", slack.listen),
+                why: e.to_string(),
+            };
+            let listener = TcpListener::bind(&slack.listen)
+                .await
+                .map_err(unavailable)?;
+            self.server = Some(Server {
+                listener,
+                handler: Arc::new(handler),
+            });
         }
         self.answers.slack = Some((client.clone(), key.clone()));
-        self.add(SlackDelivery { client, key, dashboard: dashboard.clone(), clock: clocks.run.clone() });
+        self.add(SlackDelivery {
+            client,
+            key,
+            dashboard: dashboard.clone(),
+            clock: clocks.run.clone(),
+        });
         Ok(())
     }
 
@@ -273,14 +384,23 @@ impl<A: Approver> ChatOps<A> {
         let queue = Arc::new(ChannelQueue::new(deliver.channel(), QUEUE_MAX));
         self.queues.push(queue.clone());
         let (store, parts) = (self.store.clone(), self.parts_store.clone());
-        let worker = Worker { deliver, queue, store, parts, clock: self.clock.clone(), pauses: Pauses::default() };
+        let worker = Worker {
+            deliver,
+            queue,
+            store,
+            parts,
+            clock: self.clock.clone(),
+            pauses: Pauses::default(),
+        };
         self.workers.spawn(worker.run());
     }
 
     /// Returns the address that receives button presses, if configured.
     #[must_use]
     pub fn address(&self) -> Option<SocketAddr> {
-        self.server.as_ref().and_then(|server| server.listener.local_addr().ok())
+        self.server
+            .as_ref()
+            .and_then(|server| server.listener.local_addr().ok())
     }
 
     /// Follows the ledger and handles button presses until `shutdown`. `coordinator` must be
@@ -288,22 +408,55 @@ impl<A: Approver> ChatOps<A> {
     ///
     /// # Errors
     /// Returns an error if the listener fails or a channel's worker ends.
-    pub async fn run<C: Coordinator>(self, coordinator: C, shutdown: impl Future<Output = ()> + Send) -> PortResult<()> {
-        let Self { store, parts_store, entry_cache, queues, mut workers, clock, server, parts, grace_period, problems, reporter, .. } =
-            self;
-        let notifier = HealthNotifier { parts, grace_period, problems, store: parts_store, queues: queues.clone() };
+    pub async fn run<C: Coordinator>(
+        self,
+        coordinator: C,
+        shutdown: impl Future<Output = ()> + Send,
+    ) -> PortResult<()> {
+        let Self {
+            store,
+            parts_store,
+            entry_cache,
+            queues,
+            mut workers,
+            clock,
+            server,
+            parts,
+            grace_period,
+            problems,
+            reporter,
+            ..
+        } = self;
+        let notifier = HealthNotifier {
+            parts,
+            grace_period,
+            problems,
+            store: parts_store,
+            queues: queues.clone(),
+        };
         let presses = server.as_ref().map(|server| server.handler.clone());
         let served = async {
             match server {
                 None => std::future::pending().await,
                 Some(Server { listener, handler }) => {
                     let router = routes::router(handler, RequestLimits::default());
-                    axum::serve(listener, router.into_make_service_with_connect_info::<SocketAddr>()).await
+                    axum::serve(
+                        listener,
+                        router.into_make_service_with_connect_info::<SocketAddr>(),
+                    )
+                    .await
                 }
             }
         };
-        let followed = follow(Follower::new(coordinator, entry_cache, store, queues.clone(), clock), &queues, &*reporter);
-        let broken = |what: &str, why: String| PortError::Unavailable { what: what.to_owned(), why };
+        let followed = follow(
+            Follower::new(coordinator, entry_cache, store, queues.clone(), clock),
+            &queues,
+            &*reporter,
+        );
+        let broken = |what: &str, why: String| PortError::Unavailable {
+            what: what.to_owned(),
+            why,
+        };
         let ended = tokio::select! {
             () = shutdown => Ok(()),
             () = followed => Ok(()),
@@ -318,13 +471,22 @@ impl<A: Approver> ChatOps<A> {
     }
 }
 
-async fn follow<C: Coordinator>(mut follower: Follower<C>, queues: &[Arc<ChannelQueue>], reporter: &dyn WorkReporter) {
+async fn follow<C: Coordinator>(
+    mut follower: Follower<C>,
+    queues: &[Arc<ChannelQueue>],
+    reporter: &dyn WorkReporter,
+) {
     let mut failures = 0_u32;
     loop {
         let followed = follower.step().await;
         // Following the ledger is a success only if the messages can be sent too.
         let last_error = queues.iter().find_map(|queue| queue.last_error());
-        reporter.record_step(followed.as_ref().copied().and_then(|()| last_error.as_ref().map_or(Ok(()), Err)));
+        reporter.record_step(
+            followed
+                .as_ref()
+                .copied()
+                .and_then(|()| last_error.as_ref().map_or(Ok(()), Err)),
+        );
         let Err(error) = followed else {
             failures = 0;
             continue;
@@ -332,7 +494,9 @@ async fn follow<C: Coordinator>(mut follower: Follower<C>, queues: &[Arc<Channel
         failures = failures.saturating_add(1);
         metrics::counter!("picket_chatops_rounds_failed_total").increment(1);
         tracing::warn!(%error, failures, "cannot follow the ledger; retrying from the same revision");
-        let wait_ms = FOLLOW_BACKOFF.wait_ms(failures, None, rand::random()).unwrap_or(FOLLOW_BACKOFF.cap_ms);
+        let wait_ms = FOLLOW_BACKOFF
+            .wait_ms(failures, None, rand::random())
+            .unwrap_or(FOLLOW_BACKOFF.cap_ms);
         tokio::time::sleep(Duration::from_millis(wait_ms)).await;
     }
 }

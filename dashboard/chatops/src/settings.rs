@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-/// Chat and paging. All keys are optional. Without them, Picket sends nothing, and you approve on the dashboard or the command line.
+/// Chat and paging. All keys are optional. Without them, Picket sends nothing, and you approve on
+/// the dashboard or the command line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ChatOpsSettings {
@@ -23,7 +24,8 @@ pub struct ChatOpsSettings {
     pub pagerduty: PagerDutySettings,
     /// Answers to alerts, each off until it is configured.
     pub answers: AnswerSettings,
-    /// The dashboard's URL, for links in messages. Empty disables links. Required with Teams, whose only button is this link.
+    /// The dashboard's URL, for links in messages. Empty disables links. Required with Teams, whose
+    /// only button is this link.
     pub dashboard_url: String,
 }
 
@@ -31,25 +33,31 @@ pub struct ChatOpsSettings {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SlackSettings {
-    /// URL of an incoming webhook, which is a secret; empty for none. A webhook cannot update messages, so each decision is posted as a new message.
+    /// URL of an incoming webhook, which is a secret; empty for none. A webhook cannot update
+    /// messages, so each decision is posted as a new message.
     pub webhook: Secret,
-    /// File with the bot token (`xoxb-…`, scope `chat:write`); empty for none. Takes precedence over the webhook. A bot updates its messages in place.
+    /// File with the bot token (`xoxb-…`, scope `chat:write`); empty for none. Takes precedence
+    /// over the webhook. A bot updates its messages in place.
     pub bot_token_file: String,
     /// Channel id (`C…`) that the bot posts to; needed with `bot_token_file`.
     pub channel: String,
     /// File with the app's signing secret; needed with `listen`.
     pub signing_secret_file: String,
-    /// `IP:PORT` where Slack's button presses arrive (`POST /slack/interactions`); empty for messages without buttons.
+    /// `IP:PORT` where Slack's button presses arrive (`POST /slack/interactions`); empty for
+    /// messages without buttons.
     pub listen: String,
-    /// Workspace id (`T…`) that button presses must come from. Empty accepts any workspace if the signature is valid.
+    /// Workspace id (`T…`) that button presses must come from. Empty accepts any workspace if the
+    /// signature is valid.
     pub team: String,
-    /// App id (`A…`) that button presses must come from. Empty accepts any app if the signature is valid.
+    /// App id (`A…`) that button presses must come from. Empty accepts any app if the signature is
+    /// valid.
     pub app: String,
     /// Maps Slack accounts to people. Accounts that are not listed cannot approve or deny.
     pub people: Vec<PersonSettings>,
     /// Base URL of Slack's Web API.
     pub api_url: String,
-    /// The only origin (scheme, host and optional port) to which Picket sends responses to button presses.
+    /// The only origin (scheme, host and optional port) to which Picket sends responses to button
+    /// presses.
     pub response_origin: String,
 }
 
@@ -94,15 +102,20 @@ pub struct TeamsSettings {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct PagerDutySettings {
-    /// File with the integration key of an Events API v2 integration (32 characters); empty for none.
+    /// File with the integration key of an Events API v2 integration (32 characters); empty for
+    /// none.
     pub routing_key_file: String,
-    /// URL of the Events API. Accounts in the EU region use `https://events.eu.pagerduty.com/v2/enqueue`.
+    /// URL of the Events API. Accounts in the EU region use
+    /// `https://events.eu.pagerduty.com/v2/enqueue`.
     pub url: String,
 }
 
 impl Default for PagerDutySettings {
     fn default() -> Self {
-        Self { routing_key_file: String::new(), url: "https://events.pagerduty.com/v2/enqueue".to_owned() }
+        Self {
+            routing_key_file: String::new(),
+            url: "https://events.pagerduty.com/v2/enqueue".to_owned(),
+        }
     }
 }
 
@@ -114,11 +127,18 @@ impl ChatOpsSettings {
     /// `orchestration.chatops`.
     #[must_use]
     pub fn problems(&self, at: &str) -> Vec<Problem> {
-        let mut validator = Validator { at, problems: Vec::new() };
+        let mut validator = Validator {
+            at,
+            problems: Vec::new(),
+        };
         self.slack.check(&mut validator);
         validator.url("teams.webhook", self.teams.webhook.expose());
         validator.url("pagerduty.url", &self.pagerduty.url);
-        validator.require(!self.pagerduty.url.is_empty(), "pagerduty.url", "must not be empty; omit it to use the default");
+        validator.require(
+            !self.pagerduty.url.is_empty(),
+            "pagerduty.url",
+            "must not be empty; omit it to use the default",
+        );
         if let Err(why) = Dashboard::new(&self.dashboard_url) {
             validator.require(false, "dashboard_url", &why);
         }
@@ -132,32 +152,63 @@ impl ChatOpsSettings {
     }
 
     fn check_answers(&self, validator: &mut Validator<'_>) {
-        let AnswerSettings { grafana, thread_in, silences } = &self.answers;
+        let AnswerSettings {
+            grafana,
+            thread_in,
+            silences,
+        } = &self.answers;
         validator.server("answers.grafana.url", &grafana.url, true);
         let has_token = grafana.url.is_empty() || !grafana.token_file.is_empty();
-        validator.require(has_token, "answers.grafana.token_file", "is needed with `url`: annotations are written with a token");
+        validator.require(
+            has_token,
+            "answers.grafana.token_file",
+            "is needed with `url`: annotations are written with a token",
+        );
         validator.require(
             thread_in.is_empty() || is_id(thread_in, &['C', 'G']),
             "answers.thread_in",
             "must be a channel id such as C012AB3CD",
         );
         let has_bot = thread_in.is_empty() || !self.slack.bot_token_file.is_empty();
-        validator.require(has_bot, "slack.bot_token_file", "is needed with `answers.thread_in`: a webhook cannot find the alert's message");
+        validator.require(
+            has_bot,
+            "slack.bot_token_file",
+            "is needed with `answers.thread_in`: a webhook cannot find the alert's message",
+        );
         let mut clusters = BTreeSet::new();
         for (line, one) in silences.iter().enumerate() {
             let at = |key: &str| format!("answers.silences[{line}].{key}");
-            validator.require(!one.cluster.is_empty(), &at("cluster"), "must name a cluster of `mesh.clusters`");
-            validator.require(clusters.insert(&one.cluster), &at("cluster"), "is already used by another entry");
-            validator.require(!one.url.is_empty(), &at("url"), "must name the cluster's Alertmanager");
+            validator.require(
+                !one.cluster.is_empty(),
+                &at("cluster"),
+                "must name a cluster of `mesh.clusters`",
+            );
+            validator.require(
+                clusters.insert(&one.cluster),
+                &at("cluster"),
+                "is already used by another entry",
+            );
+            validator.require(
+                !one.url.is_empty(),
+                &at("url"),
+                "must name the cluster's Alertmanager",
+            );
             validator.server(&at("url"), &one.url, !one.token_file.is_empty());
-            validator.require((1..=7 * 24 * 60).contains(&one.minutes), &at("minutes"), "must be between 1 and 10080, a week");
+            validator.require(
+                (1..=7 * 24 * 60).contains(&one.minutes),
+                &at("minutes"),
+                "must be between 1 and 10080, a week",
+            );
         }
     }
 
     /// Returns true if neither a channel nor an answer is configured.
     #[must_use]
     pub const fn is_off(&self) -> bool {
-        !self.slack.posts() && self.teams.webhook.is_empty() && self.pagerduty.routing_key_file.is_empty() && self.answers.is_off()
+        !self.slack.posts()
+            && self.teams.webhook.is_empty()
+            && self.pagerduty.routing_key_file.is_empty()
+            && self.answers.is_off()
     }
 }
 
@@ -172,7 +223,13 @@ impl SlackSettings {
     /// [`ChatOpsSettings::problems`] reports are left out.
     #[must_use]
     pub fn directory(&self) -> Directory {
-        let read = |p: &PersonSettings| Some((SlackUser::new(&p.slack).ok()?, PersonName::new(&p.person).ok()?, p.role));
+        let read = |p: &PersonSettings| {
+            Some((
+                SlackUser::new(&p.slack).ok()?,
+                PersonName::new(&p.person).ok()?,
+                p.role,
+            ))
+        };
         Directory::new(self.people.iter().filter_map(read))
     }
 
@@ -180,27 +237,63 @@ impl SlackSettings {
         validator.url("slack.webhook", self.webhook.expose());
         validator.url("slack.api_url", &self.api_url);
         validator.url("slack.response_origin", &self.response_origin);
-        validator.require(!self.response_origin.is_empty(), "slack.response_origin", "must not be empty; omit it to use the default");
-        validator.require(self.api_url.ends_with('/'), "slack.api_url", "must end with `/`; omit it to use the default");
+        validator.require(
+            !self.response_origin.is_empty(),
+            "slack.response_origin",
+            "must not be empty; omit it to use the default",
+        );
+        validator.require(
+            self.api_url.ends_with('/'),
+            "slack.api_url",
+            "must end with `/`; omit it to use the default",
+        );
         validator.require(
             self.bot_token_file.is_empty() || is_id(&self.channel, &['C', 'G']),
             "slack.channel",
             "must be a channel id such as C012AB3CD when there is a bot token",
         );
-        validator.require(self.team.is_empty() || is_id(&self.team, &['T']), "slack.team", "is not a workspace id such as T012AB3CD");
-        validator.require(self.app.is_empty() || is_id(&self.app, &['A']), "slack.app", "is not an app id such as A012AB3CD");
+        validator.require(
+            self.team.is_empty() || is_id(&self.team, &['T']),
+            "slack.team",
+            "is not a workspace id such as T012AB3CD",
+        );
+        validator.require(
+            self.app.is_empty() || is_id(&self.app, &['A']),
+            "slack.app",
+            "is not an app id such as A012AB3CD",
+        );
         if !self.listen.is_empty() {
-            validator.require(self.listen.parse::<SocketAddr>().is_ok(), "slack.listen", "is not IP:PORT");
-            validator.require(self.posts(), "slack.listen", "needs `webhook` or `bot_token_file`: without messages there are no buttons");
+            validator.require(
+                self.listen.parse::<SocketAddr>().is_ok(),
+                "slack.listen",
+                "is not IP:PORT",
+            );
+            validator.require(
+                self.posts(),
+                "slack.listen",
+                "needs `webhook` or `bot_token_file`: without messages there are no buttons",
+            );
             validator.require(
                 !self.signing_secret_file.is_empty(),
                 "slack.signing_secret_file",
                 "is needed with `listen` to verify button presses",
             );
-            let approvers = self.people.iter().filter(|p| p.role == Role::Approver).count();
-            validator.require(approvers > 0, "slack.people", "needs an approver when there are buttons");
+            let approvers = self
+                .people
+                .iter()
+                .filter(|p| p.role == Role::Approver)
+                .count();
+            validator.require(
+                approvers > 0,
+                "slack.people",
+                "needs an approver when there are buttons",
+            );
         }
-        validator.require(self.people.len() <= PEOPLE_MAX, "slack.people", "has more than 1000 entries");
+        validator.require(
+            self.people.len() <= PEOPLE_MAX,
+            "slack.people",
+            "has more than 1000 entries",
+        );
         let mut accounts = BTreeSet::new();
         for (line, one) in self.people.iter().take(PEOPLE_MAX).enumerate() {
             if let Err(why) = SlackUser::new(&one.slack) {
@@ -209,13 +302,21 @@ impl SlackSettings {
             if let Err(why) = PersonName::new(&one.person) {
                 validator.require(false, &format!("slack.people[{line}].person"), &why);
             }
-            validator.require(accounts.insert(&one.slack), &format!("slack.people[{line}].slack"), "is already used by another entry");
+            validator.require(
+                accounts.insert(&one.slack),
+                &format!("slack.people[{line}].slack"),
+                "is already used by another entry",
+            );
         }
     }
 }
 
 fn is_id(text: &str, first: &[char]) -> bool {
-    (3..=32).contains(&text.len()) && text.starts_with(first) && text.bytes().all(|b| b.is_ascii_uppercase() || b.is_ascii_digit())
+    (3..=32).contains(&text.len())
+        && text.starts_with(first)
+        && text
+            .bytes()
+            .all(|b| b.is_ascii_uppercase() || b.is_ascii_digit())
 }
 
 struct Validator<'a> {
@@ -226,7 +327,10 @@ struct Validator<'a> {
 impl Validator<'_> {
     fn require(&mut self, holds: bool, key: &str, why: &str) {
         if !holds {
-            self.problems.push(Problem { key: format!("{}.{key}", self.at), why: why.to_owned() });
+            self.problems.push(Problem {
+                key: format!("{}.{key}", self.at),
+                why: why.to_owned(),
+            });
         }
     }
 
@@ -274,7 +378,11 @@ dashboard_url: https://picket.example
     }
 
     fn keys(text: &str) -> Vec<String> {
-        read(text).problems("chatops").into_iter().map(|p| p.key).collect()
+        read(text)
+            .problems("chatops")
+            .into_iter()
+            .map(|p| p.key)
+            .collect()
     }
 
     #[test]
@@ -283,8 +391,14 @@ dashboard_url: https://picket.example
         assert_eq!(settings.problems("chatops"), []);
         assert!(!settings.is_off() && ChatOpsSettings::default().is_off());
         assert_eq!(settings.slack.directory().approvers().len(), 1);
-        for shown in [format!("{settings:?}"), serde_json::to_string(&settings).unwrap()] {
-            assert!(!shown.contains("secret-part") && !shown.contains("secret-flow"), "{shown}");
+        for shown in [
+            format!("{settings:?}"),
+            serde_json::to_string(&settings).unwrap(),
+        ] {
+            assert!(
+                !shown.contains("secret-part") && !shown.contains("secret-flow"),
+                "{shown}"
+            );
         }
     }
 
@@ -297,13 +411,27 @@ dashboard_url: https://picket.example
     #[test]
     fn problems_name_their_keys() {
         assert!(serde_saphyr::from_str::<ChatOpsSettings>("slak: {}").is_err());
-        assert_eq!(keys("slack: { webhook: 'http://hooks.slack.com/x' }"), ["chatops.slack.webhook"]);
-        assert_eq!(keys("slack: { bot_token_file: /x }"), ["chatops.slack.channel"]);
-        assert_eq!(keys("teams: { webhook: 'https://a.example/x' }"), ["chatops.dashboard_url"]);
+        assert_eq!(
+            keys("slack: { webhook: 'http://hooks.slack.com/x' }"),
+            ["chatops.slack.webhook"]
+        );
+        assert_eq!(
+            keys("slack: { bot_token_file: /x }"),
+            ["chatops.slack.channel"]
+        );
+        assert_eq!(
+            keys("teams: { webhook: 'https://a.example/x' }"),
+            ["chatops.dashboard_url"]
+        );
         let listening = keys("slack: { listen: nowhere }");
         assert_eq!(
             listening,
-            ["chatops.slack.listen", "chatops.slack.listen", "chatops.slack.signing_secret_file", "chatops.slack.people"]
+            [
+                "chatops.slack.listen",
+                "chatops.slack.listen",
+                "chatops.slack.signing_secret_file",
+                "chatops.slack.people"
+            ]
         );
         let answers = "answers: { grafana: { url: 'http://grafana.example' }, thread_in: general, silences: [{ cluster: a, url: 'a:1', minutes: 0 }] }";
         assert_eq!(
@@ -318,13 +446,25 @@ dashboard_url: https://picket.example
             ]
         );
         let twice = "slack: { people: [{ slack: U1A, person: a, role: viewer }, { slack: U1A, person: 'b c', role: viewer }] }";
-        assert_eq!(keys(twice), ["chatops.slack.people[1].person", "chatops.slack.people[1].slack"]);
+        assert_eq!(
+            keys(twice),
+            [
+                "chatops.slack.people[1].person",
+                "chatops.slack.people[1].slack"
+            ]
+        );
     }
 
     #[test]
     fn the_schema_names_every_key() {
         let schema = serde_json::to_string(&schemars::schema_for!(ChatOpsSettings)).unwrap();
-        for key in ["signing_secret_file", "routing_key_file", "dashboard_url", "response_origin", "approver"] {
+        for key in [
+            "signing_secret_file",
+            "routing_key_file",
+            "dashboard_url",
+            "response_origin",
+            "approver",
+        ] {
             assert!(schema.contains(key), "{key}");
         }
     }

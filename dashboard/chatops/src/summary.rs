@@ -77,8 +77,17 @@ impl Summary {
         let mut body = String::new();
         if state.standing.is_unhealthy() {
             body = format!("Until it works again, {}.", state.part.missing());
-            facts.extend(state.succeeded_at.map(|at| ("Last success", words::time_of_day(at))));
-            facts.extend(state.failure.as_ref().map(|failure| ("Last error", clean(&failure.why, FACT_CHARS_MAX))));
+            facts.extend(
+                state
+                    .succeeded_at
+                    .map(|at| ("Last success", words::time_of_day(at))),
+            );
+            facts.extend(
+                state
+                    .failure
+                    .as_ref()
+                    .map(|failure| ("Last error", clean(&failure.why, FACT_CHARS_MAX))),
+            );
         }
         let footer = "`picket doctor` checks every component and suggests fixes".to_owned();
         Self {
@@ -97,11 +106,29 @@ impl Summary {
         let footer = clean(&format!("incident {}", problem.incident), NAME_CHARS_MAX);
         if problem.is_over {
             let title = clean(&format!("Resolved: {name} works again"), TITLE_CHARS_MAX);
-            return Self { title, body: String::new(), facts: Vec::new(), until: None, footer };
+            return Self {
+                title,
+                body: String::new(),
+                facts: Vec::new(),
+                until: None,
+                footer,
+            };
         }
-        let title = clean(&format!("{}: {name} is broken", problem.severity), TITLE_CHARS_MAX);
-        let facts = vec![("Next", clean(&problem.next_step, FACT_CHARS_MAX)), ("Since", words::time_of_day(problem.since))];
-        Self { title, body: clean(&problem.summary, BODY_CHARS_MAX), facts, until: None, footer }
+        let title = clean(
+            &format!("{}: {name} is broken", problem.severity),
+            TITLE_CHARS_MAX,
+        );
+        let facts = vec![
+            ("Next", clean(&problem.next_step, FACT_CHARS_MAX)),
+            ("Since", words::time_of_day(problem.since)),
+        ];
+        Self {
+            title,
+            body: clean(&problem.summary, BODY_CHARS_MAX),
+            facts,
+            until: None,
+            footer,
+        }
     }
 
     /// Creates the content for an entry that the ledger no longer contains.
@@ -121,17 +148,28 @@ impl Summary {
 #[must_use]
 pub fn describe_action(entry: &LedgerEntry) -> String {
     let sentence = entry.work.action().sentence();
-    let sentence = if matches!(entry.work, Work::Undo { .. }) { format!("undo: {sentence}") } else { sentence };
+    let sentence = if matches!(entry.work, Work::Undo { .. }) {
+        format!("undo: {sentence}")
+    } else {
+        sentence
+    };
     clean(&sentence, TITLE_CHARS_MAX)
 }
 
 fn titled(state: &str, entry: &LedgerEntry) -> String {
-    clean(&format!("{state}: {}", describe_action(entry)).replace("?:", "?"), TITLE_CHARS_MAX)
+    clean(
+        &format!("{state}: {}", describe_action(entry)).replace("?:", "?"),
+        TITLE_CHARS_MAX,
+    )
 }
 
 fn footer(entry: &LedgerEntry) -> String {
     let name = |text: &str| clean(text, NAME_CHARS_MAX);
-    let parent = entry.parent.as_ref().map(|p| format!(", undoes {}", name(p.as_str()))).unwrap_or_default();
+    let parent = entry
+        .parent
+        .as_ref()
+        .map(|p| format!(", undoes {}", name(p.as_str())))
+        .unwrap_or_default();
     format!(
         "{}{parent}, proposed by {}, incident {}",
         name(entry.id.as_str()),
@@ -143,15 +181,27 @@ fn footer(entry: &LedgerEntry) -> String {
 fn approval_request(entry: &LedgerEntry, now: Timestamp) -> Summary {
     let proposal = &entry.proposal;
     let graver = entry.severity != proposal.severity;
-    let severity = if graver { format!("{} (the agent says {})", entry.severity, proposal.severity) } else { entry.severity.to_string() };
-    let shown = entry.digest.0.chars().take(DIGEST_SHOWN).collect::<String>();
+    let severity = if graver {
+        format!("{} (the agent says {})", entry.severity, proposal.severity)
+    } else {
+        entry.severity.to_string()
+    };
+    let shown = entry
+        .digest
+        .0
+        .chars()
+        .take(DIGEST_SHOWN)
+        .collect::<String>();
     let mut facts = vec![
         ("Cause", proposal.cause.as_str().replace('_', " ")),
         ("Confidence", percent(proposal.confidence)),
         ("Severity", severity),
         ("Blast radius", blast_radius(entry)),
         ("Evidence", evidence(entry, now)),
-        ("Can be undone", words::reversibility(entry.work.action().kind().reversibility()).to_owned()),
+        (
+            "Can be undone",
+            words::reversibility(entry.work.action().kind().reversibility()).to_owned(),
+        ),
         ("Approval needed because", approval_reason(entry)),
         ("Digest", clean(&shown, DIGEST_SHOWN)),
     ];
@@ -170,7 +220,9 @@ fn approval_request(entry: &LedgerEntry, now: Timestamp) -> Summary {
 fn paging(entry: &LedgerEntry) -> Summary {
     let what = match entry.state {
         EntryState::AwaitingApproval => words::state(entry.state),
-        EntryState::Settled if matches!(entry.outcome, Some(Outcome::Regressed { .. })) => "Harm found later, please check",
+        EntryState::Settled if matches!(entry.outcome, Some(Outcome::Regressed { .. })) => {
+            "Harm found later, please check"
+        }
         EntryState::Settled => "Undo failed, please check",
         _ if entry.paging => words::state(entry.state),
         _ => "In progress",
@@ -185,31 +237,62 @@ fn paging(entry: &LedgerEntry) -> Summary {
     if entry.state == EntryState::Settled && !entry.violations.is_empty() {
         facts.push(("Not undone because", violation_reasons(entry)));
     }
-    Summary { title: titled(what, entry), body: clean(&entry.proposal.sentence, BODY_CHARS_MAX), facts, until: None, footer: footer(entry) }
+    Summary {
+        title: titled(what, entry),
+        body: clean(&entry.proposal.sentence, BODY_CHARS_MAX),
+        facts,
+        until: None,
+        footer: footer(entry),
+    }
 }
 
 fn answered(entry: &LedgerEntry) -> Summary {
     let mut facts = Vec::new();
-    facts.extend(entry.first_approved_by.iter().map(|by| ("First approved by", clean(by, NAME_CHARS_MAX))));
+    facts.extend(
+        entry
+            .first_approved_by
+            .iter()
+            .map(|by| ("First approved by", clean(by, NAME_CHARS_MAX))),
+    );
     if let Some(by) = &entry.approved_by {
         facts.push(("Approved by", clean(by, NAME_CHARS_MAX)));
-        facts.extend(since(entry, EntryState::Approved).map(|at| ("Approved at", words::time_of_day(at))));
+        facts.extend(
+            since(entry, EntryState::Approved).map(|at| ("Approved at", words::time_of_day(at))),
+        );
     }
     if denied_by_a_person(entry) {
         facts.push(("Denied by", violation_reasons(entry)));
     } else if entry.report.is_none() {
-        facts.extend(entry.why_not_done().map(|why| ("Not done because", clean(&why, FACT_CHARS_MAX))));
+        facts.extend(
+            entry
+                .why_not_done()
+                .map(|why| ("Not done because", clean(&why, FACT_CHARS_MAX))),
+        );
     }
     facts.extend(graded(entry).map(|text| ("Graded", text)));
     facts.extend(reported(entry).map(|text| ("Reported", text)));
-    facts.extend(entry.history.last().map(|(at, _)| ("Since", words::time_of_day(*at))));
-    Summary { title: titled(words::state_label(entry), entry), body: String::new(), facts, until: None, footer: footer(entry) }
+    facts.extend(
+        entry
+            .history
+            .last()
+            .map(|(at, _)| ("Since", words::time_of_day(*at))),
+    );
+    Summary {
+        title: titled(words::state_label(entry), entry),
+        body: String::new(),
+        facts,
+        until: None,
+        footer: footer(entry),
+    }
 }
 
 /// Returns true if a person denied the entry.
 #[must_use]
 pub fn denied_by_a_person(entry: &LedgerEntry) -> bool {
-    entry.violations.iter().any(|v| v.rule == LimitRule::DeniedByHuman)
+    entry
+        .violations
+        .iter()
+        .any(|v| v.rule == LimitRule::DeniedByHuman)
 }
 
 /// Returns the violation that the ledger will contain after a person's denial.
@@ -219,22 +302,40 @@ pub fn denial(by: &str) -> Violation {
 }
 
 fn since(entry: &LedgerEntry, state: EntryState) -> Option<Timestamp> {
-    entry.history.iter().rev().find(|(_, s)| *s == state).map(|(at, _)| *at)
+    entry
+        .history
+        .iter()
+        .rev()
+        .find(|(_, s)| *s == state)
+        .map(|(at, _)| *at)
 }
 
 fn violation_reasons(entry: &LedgerEntry) -> String {
-    let reasons: Vec<_> = entry.violations.iter().take(LISTED_MAX).map(|v| v.reason.as_str()).collect();
+    let reasons: Vec<_> = entry
+        .violations
+        .iter()
+        .take(LISTED_MAX)
+        .map(|v| v.reason.as_str())
+        .collect();
     clean(&reasons.join("; "), FACT_CHARS_MAX)
 }
 
 fn graded(entry: &LedgerEntry) -> Option<String> {
-    entry.outcome.as_ref().map(|o| clean(&format!("{}: {}", o.as_str().replace('_', " "), o.why()), FACT_CHARS_MAX))
+    entry.outcome.as_ref().map(|o| {
+        clean(
+            &format!("{}: {}", o.as_str().replace('_', " "), o.why()),
+            FACT_CHARS_MAX,
+        )
+    })
 }
 
 fn reported(entry: &LedgerEntry) -> Option<String> {
     use picket_core::outcome::Report;
     let text = match entry.report.as_ref()? {
-        Report::Applied { receipt } => format!("applied to {} {}/{}", receipt.object.kind, receipt.object.namespace, receipt.object.name),
+        Report::Applied { receipt } => format!(
+            "applied to {} {}/{}",
+            receipt.object.kind, receipt.object.namespace, receipt.object.name
+        ),
         Report::NoEffect { why } => format!("no effect: {why}"),
         Report::CannotTell { why, .. } => format!("outcome unknown: {why}"),
     };
@@ -244,36 +345,67 @@ fn reported(entry: &LedgerEntry) -> Option<String> {
 fn blast_radius(entry: &LedgerEntry) -> String {
     let pods = entry.cost_pods;
     let services = entry.proposal.services_degraded;
-    format!("{pods} {} unavailable at a time; {services} {} degraded", plural(pods, "pod"), plural(services, "service"))
+    format!(
+        "{pods} {} unavailable at a time; {services} {} degraded",
+        plural(pods, "pod"),
+        plural(services, "service")
+    )
 }
 
 fn plural(n: u32, one: &str) -> String {
-    if n == 1 { one.to_owned() } else { format!("{one}s") }
+    if n == 1 {
+        one.to_owned()
+    } else {
+        format!("{one}s")
+    }
 }
 
 fn evidence(entry: &LedgerEntry, now: Timestamp) -> String {
     let symptoms = &entry.proposal.symptoms;
-    let mut listed: Vec<_> = symptoms.iter().take(LISTED_MAX).map(words::spaced).collect();
+    let mut listed: Vec<_> = symptoms
+        .iter()
+        .take(LISTED_MAX)
+        .map(words::spaced)
+        .collect();
     if symptoms.len() > LISTED_MAX {
         listed.push(format!("{} more", symptoms.len() - LISTED_MAX));
     }
     if listed.is_empty() {
         listed.push("none".to_owned());
     }
-    format!("{}; read {} ago", listed.join(", "), words::span(now.since_ms(entry.proposal.evidence_echo)))
+    format!(
+        "{}; read {} ago",
+        listed.join(", "),
+        words::span(now.since_ms(entry.proposal.evidence_echo))
+    )
 }
 
 /// Rounds down, so that 99.9 % is not shown as 100 %.
 fn percent(ratio: f64) -> String {
-    if ratio.is_finite() { format!("{} %", (ratio.clamp(0.0, 1.0) * 100.0).floor()) } else { "not a number".to_owned() }
+    if ratio.is_finite() {
+        format!("{} %", (ratio.clamp(0.0, 1.0) * 100.0).floor())
+    } else {
+        "not a number".to_owned()
+    }
 }
 
 /// Explains why a person's approval is needed. The order of the reasons follows PROTOCOL.md. The
 /// agent's phase is not part of the entry.
 fn approval_reason(entry: &LedgerEntry) -> String {
-    if let Some(oscillation) = entry.violations.iter().find(|v| v.rule == LimitRule::Oscillation) {
-        clean(&format!("it reverses another action: {}", oscillation.reason), FACT_CHARS_MAX)
-    } else if let Some(guard) = entry.violations.iter().find(|v| v.invariant == Some(Invariant::I13)) {
+    if let Some(oscillation) = entry
+        .violations
+        .iter()
+        .find(|v| v.rule == LimitRule::Oscillation)
+    {
+        clean(
+            &format!("it reverses another action: {}", oscillation.reason),
+            FACT_CHARS_MAX,
+        )
+    } else if let Some(guard) = entry
+        .violations
+        .iter()
+        .find(|v| v.invariant == Some(Invariant::I13))
+    {
         clean(&guard.reason, FACT_CHARS_MAX)
     } else if entry.severity.number() <= 2 {
         format!("severity is {}", entry.severity.number())

@@ -14,8 +14,16 @@ pub fn clean(text: &str, max: usize) -> String {
     let mut line = String::new();
     let mut chars = 0;
     // Limit the work on long texts. Four times the maximum length is more than enough.
-    for c in text.chars().take(max.saturating_mul(4)).filter(|c| !is_invisible(*c)) {
-        let c = if c.is_control() || c.is_whitespace() { ' ' } else { c };
+    for c in text
+        .chars()
+        .take(max.saturating_mul(4))
+        .filter(|c| !is_invisible(*c))
+    {
+        let c = if c.is_control() || c.is_whitespace() {
+            ' '
+        } else {
+            c
+        };
         if c == ' ' && (line.is_empty() || line.ends_with(' ')) {
             continue;
         }
@@ -26,7 +34,13 @@ pub fn clean(text: &str, max: usize) -> String {
     if chars <= max {
         disable_links(line)
     } else {
-        disable_links(&line.chars().take(max.saturating_sub(1)).chain(['…']).collect::<String>())
+        disable_links(
+            &line
+                .chars()
+                .take(max.saturating_sub(1))
+                .chain(['…'])
+                .collect::<String>(),
+        )
     }
 }
 
@@ -34,11 +48,21 @@ fn disable_links(line: &str) -> String {
     let mut out = line.replace("://", ":\u{2060}//");
     // Clients ignore the case when they detect links, so `WWW.` must be found too.
     let lower = out.to_ascii_lowercase();
-    for (at, _) in lower.match_indices("www.").collect::<Vec<_>>().into_iter().rev() {
+    for (at, _) in lower
+        .match_indices("www.")
+        .collect::<Vec<_>>()
+        .into_iter()
+        .rev()
+    {
         out.insert(at + 3, '\u{2060}');
     }
     let lower = out.to_ascii_lowercase();
-    for (at, _) in lower.match_indices("mailto:").collect::<Vec<_>>().into_iter().rev() {
+    for (at, _) in lower
+        .match_indices("mailto:")
+        .collect::<Vec<_>>()
+        .into_iter()
+        .rev()
+    {
         out.insert(at + 6, '\u{2060}');
     }
     out
@@ -56,8 +80,15 @@ pub fn units(text: &str) -> usize {
 pub fn escaped(text: &str, max: usize, replace: impl Fn(char) -> Option<&'static str>) -> String {
     let mut out = String::new();
     let mut used = 0;
-    let whole: usize = text.chars().map(|c| replace(c).map_or(c.len_utf16(), units)).sum();
-    let room = if whole <= max { max } else { max.saturating_sub(1) };
+    let whole: usize = text
+        .chars()
+        .map(|c| replace(c).map_or(c.len_utf16(), units))
+        .sum();
+    let room = if whole <= max {
+        max
+    } else {
+        max.saturating_sub(1)
+    };
     for c in text.chars() {
         let size = replace(c).map_or(c.len_utf16(), units);
         if used + size > room {
@@ -82,8 +113,16 @@ mod tests {
 
     #[test]
     fn disables_links() {
-        let line = clean("see https://evil.example/x or WWW.evil.example, mailto:a@b", 200);
-        assert!(!line.contains("://") && !line.to_lowercase().contains("www.") && !line.contains("mailto:"), "{line}");
+        let line = clean(
+            "see https://evil.example/x or WWW.evil.example, mailto:a@b",
+            200,
+        );
+        assert!(
+            !line.contains("://")
+                && !line.to_lowercase().contains("www.")
+                && !line.contains("mailto:"),
+            "{line}"
+        );
     }
 
     #[test]

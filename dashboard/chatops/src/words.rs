@@ -75,7 +75,12 @@ pub fn span(ms: i64) -> String {
 #[must_use]
 pub fn time_of_day(at: Timestamp) -> String {
     let in_day = at.0.div_euclid(1000).rem_euclid(86_400);
-    format!("{:02}:{:02}:{:02} UTC", in_day / 3600, in_day % 3600 / 60, in_day % 60)
+    format!(
+        "{:02}:{:02}:{:02} UTC",
+        in_day / 3600,
+        in_day % 3600 / 60,
+        in_day % 60
+    )
 }
 
 #[cfg(test)]
@@ -96,11 +101,17 @@ mod tests {
         }
         assert_eq!(time_of_day(Timestamp(45_296_000)), "12:34:56 UTC");
         // Extreme values must not cause a panic.
-        let (_, _) = (Timestamp(i64::MAX).to_rfc3339(), Timestamp(i64::MIN).to_rfc3339());
+        let (_, _) = (
+            Timestamp(i64::MAX).to_rfc3339(),
+            Timestamp(i64::MIN).to_rfc3339(),
+        );
     }
 
     #[test]
     fn formats_durations() {
-        assert_eq!([span(-5), span(59_999), span(845_000), span(7_380_000)], ["0 s", "59 s", "14 min 5 s", "2 h 3 min"]);
+        assert_eq!(
+            [span(-5), span(59_999), span(845_000), span(7_380_000)],
+            ["0 s", "59 s", "14 min 5 s", "2 h 3 min"]
+        );
     }
 }

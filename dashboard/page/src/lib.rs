@@ -15,7 +15,11 @@ pub struct File {
 
 macro_rules! embed {
     ($name:literal, $content_type:literal) => {
-        File { name: $name, content_type: $content_type, content: include_bytes!(concat!("../dist/", $name)) }
+        File {
+            name: $name,
+            content_type: $content_type,
+            content: include_bytes!(concat!("../dist/", $name)),
+        }
     };
 }
 

@@ -35,47 +35,89 @@ pub type CommandResponse = (StatusCode, Json<CommandResult>);
 impl<H: Coordinator> Buttons<H> {
     /// Sets STOP.
     pub async fn stop(&self, act: CommandRequest) -> CommandResponse {
-        let command = Command::Stop { keep_undos: act.keep_undos };
+        let command = Command::Stop {
+            keep_undos: act.keep_undos,
+        };
         self.press("stop", &act, command).await
     }
 
     /// Ends the STOP that the page showed.
     pub async fn resume(&self, act: CommandRequest) -> CommandResponse {
-        self.press("resume", &act, Command::Resume { stop_epoch: act.stop_epoch }).await
+        self.press(
+            "resume",
+            &act,
+            Command::Resume {
+                stop_epoch: act.stop_epoch,
+            },
+        )
+        .await
     }
 
     /// Approves, denies or undoes one entry.
     pub async fn on_entry(&self, id: String, verb: &str, act: CommandRequest) -> CommandResponse {
         let shown = self.feed.snapshot();
         let Some(entry) = shown.entries.iter().find(|e| e.id == id) else {
-            return reject(StatusCode::NOT_FOUND, "The ledger no longer contains this entry. Reload the page.");
+            return reject(
+                StatusCode::NOT_FOUND,
+                "The ledger no longer contains this entry. Reload the page.",
+            );
         };
         if entry.digest != act.digest {
-            return reject(StatusCode::CONFLICT, "This entry has changed since the page showed it. Review it again.");
+            return reject(
+                StatusCode::CONFLICT,
+                "This entry has changed since the page showed it. Review it again.",
+            );
         }
         let entry = EntryId(id);
         let command = match verb {
-            "approve" => Command::Approve { entry, digest: Digest(act.digest.clone()), stop_epoch: act.stop_epoch },
-            "deny" => Command::Deny { entry, why: reason(&act.why) },
-            "undo" => Command::Undo { entry, stop_epoch: act.stop_epoch },
-            _ => return reject(StatusCode::NOT_FOUND, "An entry can be approved, denied or undone."),
+            "approve" => Command::Approve {
+                entry,
+                digest: Digest(act.digest.clone()),
+                stop_epoch: act.stop_epoch,
+            },
+            "deny" => Command::Deny {
+                entry,
+                why: reason(&act.why),
+            },
+            "undo" => Command::Undo {
+                entry,
+                stop_epoch: act.stop_epoch,
+            },
+            _ => {
+                return reject(
+                    StatusCode::NOT_FOUND,
+                    "An entry can be approved, denied or undone.",
+                );
+            }
         };
         self.press(verb, &act, command).await
     }
 
     async fn press(&self, verb: &str, act: &CommandRequest, command: Command) -> CommandResponse {
         if !is_request_id(&act.request_id) {
-            return reject(StatusCode::BAD_REQUEST, "`request_id` must be 8 to 64 letters, digits or hyphens. Reuse it when you retry.");
+            return reject(
+                StatusCode::BAD_REQUEST,
+                "`request_id` must be 8 to 64 letters, digits or hyphens. Reuse it when you retry.",
+            );
         }
         let request_id = RequestId(format!("dashboard-{verb}-{}", act.request_id));
         let answer = tokio::time::timeout(COMMAND_TIMEOUT, self.human.submit(request_id, command))
             .await
-            .unwrap_or_else(|_| Err(PortError::Timeout { what: "the coordinator".to_owned() }));
+            .unwrap_or_else(|_| {
+                Err(PortError::Timeout {
+                    what: "the coordinator".to_owned(),
+                })
+            });
         self.refresh.notify_one();
         let answered = to_response(answer);
         let result = if answered.1.done { "done" } else { "refused" };
         metrics::counter!("picket_dashboard_acts_total", "act" => verb.to_owned(), "result" => result).increment(1);
-        tracing::info!(act = verb, result, message = answered.1.message, "a button was pressed");
+        tracing::info!(
+            act = verb,
+            result,
+            message = answered.1.message,
+            "a button was pressed"
+        );
         answered
     }
 }
@@ -84,17 +126,36 @@ fn to_response(answer: Result<Answer, PortError>) -> CommandResponse {
     match answer {
         Ok(Answer::Refused { violations }) => {
             let why: Vec<_> = violations.into_iter().map(|v| v.reason).collect();
-            reject(StatusCode::CONFLICT, &format!("The coordinator refused: {}.", why.join("; ")))
+            reject(
+                StatusCode::CONFLICT,
+                &format!("The coordinator refused: {}.", why.join("; ")),
+            )
         }
-        Ok(_) => (StatusCode::OK, Json(CommandResult { done: true, message: String::new() })),
+        Ok(_) => (
+            StatusCode::OK,
+            Json(CommandResult {
+                done: true,
+                message: String::new(),
+            }),
+        ),
         Err(error) => {
             let (status, what_to_do) = match &error {
-                PortError::Unavailable { .. } | PortError::Full { .. } => (StatusCode::SERVICE_UNAVAILABLE, "It is safe to try again."),
-                PortError::Timeout { .. } => (StatusCode::GATEWAY_TIMEOUT, "The outcome is unknown. It is safe to try again."),
-                PortError::Refused { .. } => (StatusCode::FORBIDDEN, "Pressing again will not help."),
+                PortError::Unavailable { .. } | PortError::Full { .. } => {
+                    (StatusCode::SERVICE_UNAVAILABLE, "It is safe to try again.")
+                }
+                PortError::Timeout { .. } => (
+                    StatusCode::GATEWAY_TIMEOUT,
+                    "The outcome is unknown. It is safe to try again.",
+                ),
+                PortError::Refused { .. } => {
+                    (StatusCode::FORBIDDEN, "Pressing again will not help.")
+                }
                 PortError::Conflict { .. } => (StatusCode::CONFLICT, "Review the entry again."),
                 PortError::NotFound { .. } => (StatusCode::NOT_FOUND, "Reload the page."),
-                PortError::Damaged { .. } => (StatusCode::INTERNAL_SERVER_ERROR, "Check the coordinator's log."),
+                PortError::Damaged { .. } => (
+                    StatusCode::INTERNAL_SERVER_ERROR,
+                    "Check the coordinator's log.",
+                ),
             };
             reject(status, &format!("{error}. {what_to_do}"))
         }
@@ -102,12 +163,27 @@ fn to_response(answer: Result<Answer, PortError>) -> CommandResponse {
 }
 
 fn reject(status: StatusCode, message: &str) -> CommandResponse {
-    (status, Json(CommandResult { done: false, message: message.to_owned() }))
+    (
+        status,
+        Json(CommandResult {
+            done: false,
+            message: message.to_owned(),
+        }),
+    )
 }
 
 fn reason(why: &str) -> String {
-    let why: String = why.trim().chars().filter(|c| !c.is_control()).take(WHY_CHARS_MAX).collect();
-    if why.is_empty() { "denied on the dashboard, no reason given".to_owned() } else { why }
+    let why: String = why
+        .trim()
+        .chars()
+        .filter(|c| !c.is_control())
+        .take(WHY_CHARS_MAX)
+        .collect();
+    if why.is_empty() {
+        "denied on the dashboard, no reason given".to_owned()
+    } else {
+        why
+    }
 }
 
 fn is_request_id(text: &str) -> bool {

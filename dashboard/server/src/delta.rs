@@ -29,11 +29,24 @@ pub fn between(old: &Snapshot, new: &Snapshot) -> Option<Delta> {
     (delta != Delta::default()).then_some(delta)
 }
 
-fn diff_by_id<T: Clone + PartialEq>(old: &[T], new: &[T], id: impl Fn(&T) -> &String) -> (Vec<T>, Vec<String>) {
+fn diff_by_id<T: Clone + PartialEq>(
+    old: &[T],
+    new: &[T],
+    id: impl Fn(&T) -> &String,
+) -> (Vec<T>, Vec<String>) {
     let before: std::collections::HashMap<_, _> = old.iter().map(|item| (id(item), item)).collect();
     let after: std::collections::HashSet<_> = new.iter().map(&id).collect();
-    let changed = new.iter().filter(|item| before.get(id(item)).is_none_or(|was| was != item)).cloned().collect();
-    let gone = old.iter().map(&id).filter(|was| !after.contains(was)).cloned().collect();
+    let changed = new
+        .iter()
+        .filter(|item| before.get(id(item)).is_none_or(|was| was != item))
+        .cloned()
+        .collect();
+    let gone = old
+        .iter()
+        .map(&id)
+        .filter(|was| !after.contains(was))
+        .cloned()
+        .collect();
     (changed, gone)
 }
 
@@ -43,25 +56,45 @@ mod tests {
     use crate::wire::{Incident, Lease};
 
     fn incident(id: &str, severity: u8) -> Incident {
-        Incident { id: id.into(), severity, ..Incident::default() }
+        Incident {
+            id: id.into(),
+            severity,
+            ..Incident::default()
+        }
     }
 
     #[test]
     fn equal_snapshots_have_no_delta() {
-        let one = Snapshot { incidents: vec![incident("a", 2)], ..Snapshot::default() };
+        let one = Snapshot {
+            incidents: vec![incident("a", 2)],
+            ..Snapshot::default()
+        };
         assert_eq!(between(&one, &one), None);
     }
 
     #[test]
     fn delta_contains_only_changes() {
-        let old = Snapshot { incidents: vec![incident("a", 2), incident("b", 3), incident("c", 4)], ..Snapshot::default() };
+        let old = Snapshot {
+            incidents: vec![incident("a", 2), incident("b", 3), incident("c", 4)],
+            ..Snapshot::default()
+        };
         let new = Snapshot {
             incidents: vec![incident("d", 1), incident("a", 2), incident("b", 2)],
-            leases: vec![Lease { scope: "ns:east/shop".into(), ..Lease::default() }],
+            leases: vec![Lease {
+                scope: "ns:east/shop".into(),
+                ..Lease::default()
+            }],
             ..Snapshot::default()
         };
         let delta = between(&old, &new).unwrap();
-        assert_eq!(delta.incidents.iter().map(|i| i.id.as_str()).collect::<Vec<_>>(), ["d", "b"]);
+        assert_eq!(
+            delta
+                .incidents
+                .iter()
+                .map(|i| i.id.as_str())
+                .collect::<Vec<_>>(),
+            ["d", "b"]
+        );
         assert_eq!(delta.incidents_gone, ["c"]);
         assert_eq!(delta.leases.unwrap().len(), 1);
         assert!(delta.clock.is_none() && delta.safety.is_none() && delta.entries.is_empty());

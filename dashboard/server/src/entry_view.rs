@@ -25,7 +25,11 @@ pub fn view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         agent: entry.proposal.agent.to_string(),
         incident: entry.proposal.incident.to_string(),
         service: action.service.to_string(),
-        action: if undo { format!("undo: {sentence}") } else { sentence },
+        action: if undo {
+            format!("undo: {sentence}")
+        } else {
+            sentence
+        },
         kind: action.kind().to_string(),
         reversibility: words::reversibility(reversibility).to_owned(),
         parent: entry.parent.as_ref().map(ToString::to_string),
@@ -40,13 +44,26 @@ pub fn view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         asked_because: approval_reason(entry, phase),
         rules: rules(entry),
         approved_by: approved_by(entry),
-        tokens: entry.tokens.iter().map(|(scope, token)| (scope.to_string(), token.0)).collect(),
+        tokens: entry
+            .tokens
+            .iter()
+            .map(|(scope, token)| (scope.to_string(), token.0))
+            .collect(),
         actuator_epoch: entry.actuator_epoch,
         report: reported(entry),
         outcome: outcome(entry),
-        changes: entry.report.as_ref().and_then(receipt).map(changes).unwrap_or_default(),
+        changes: entry
+            .report
+            .as_ref()
+            .and_then(receipt)
+            .map(changes)
+            .unwrap_or_default(),
         paging: entry.paging && (!entry.state.is_terminal() || entry.state == EntryState::Settled),
-        history: entry.history.iter().map(|(at, state)| (at.0, words::state(*state, entry.helped()))).collect(),
+        history: entry
+            .history
+            .iter()
+            .map(|(at, state)| (at.0, words::state(*state, entry.helped())))
+            .collect(),
         deadline_ms: entry.deadline.map(|at| at.0),
         saving_usd: entry.proposal.monthly_saving_usd,
         can: allowed_commands(entry, reversibility, undo),
@@ -57,16 +74,28 @@ pub fn view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
 fn outcome(entry: &LedgerEntry) -> String {
     match &entry.outcome {
         Some(outcome) => format!("{}: {}", outcome.as_str().replace('_', " "), outcome.why()),
-        None => entry.why_not_done().map(|why| format!("not done: {why}")).unwrap_or_default(),
+        None => entry
+            .why_not_done()
+            .map(|why| format!("not done: {why}"))
+            .unwrap_or_default(),
     }
 }
 
 fn allowed_commands(entry: &LedgerEntry, reversibility: Reversibility, undo: bool) -> Vec<String> {
     let commands: &[&str] = match entry.state {
         EntryState::AwaitingApproval => &["approve", "deny"],
-        EntryState::Observing | EntryState::Inconclusive if reversibility != Reversibility::None && !undo => &["undo"],
+        EntryState::Observing | EntryState::Inconclusive
+            if reversibility != Reversibility::None && !undo =>
+        {
+            &["undo"]
+        }
         // An action that was undone has a child entry.
-        EntryState::Settled if reversibility != Reversibility::None && !undo && entry.report.is_some() && entry.child.is_none() => {
+        EntryState::Settled
+            if reversibility != Reversibility::None
+                && !undo
+                && entry.report.is_some()
+                && entry.child.is_none() =>
+        {
             &["undo"]
         }
         _ => &[],
@@ -81,12 +110,26 @@ fn approval_reason(entry: &LedgerEntry, phase: Option<Phase>) -> String {
     }
     if let Some(first) = &entry.first_approved_by {
         format!("two approvals are required, and {first} has given the first")
-    } else if let Some(oscillation) = entry.violations.iter().find(|v| v.rule == LimitRule::Oscillation) {
-        format!("approval is required because it reverses another action: {}", oscillation.reason)
-    } else if let Some(guard) = entry.violations.iter().find(|v| v.invariant == Some(Invariant::I13)) {
+    } else if let Some(oscillation) = entry
+        .violations
+        .iter()
+        .find(|v| v.rule == LimitRule::Oscillation)
+    {
+        format!(
+            "approval is required because it reverses another action: {}",
+            oscillation.reason
+        )
+    } else if let Some(guard) = entry
+        .violations
+        .iter()
+        .find(|v| v.invariant == Some(Invariant::I13))
+    {
         format!("approval is required because {}", guard.reason)
     } else if entry.severity.number() <= 2 {
-        format!("approval is required because severity is {}", entry.severity.number())
+        format!(
+            "approval is required because severity is {}",
+            entry.severity.number()
+        )
     } else if phase == Some(Phase::Assist) {
         "approval is required for every action in Assist".to_owned()
     } else {
@@ -104,18 +147,30 @@ fn rules(entry: &LedgerEntry) -> Vec<Rule> {
             rule: words::rule(broken.rule).to_owned(),
             holds: false,
             reason: broken.reason.clone(),
-            invariant: broken.invariant.map(|i| i.as_str().to_owned()).unwrap_or_default(),
+            invariant: broken
+                .invariant
+                .map(|i| i.as_str().to_owned())
+                .unwrap_or_default(),
         })
         .collect();
-    let passed =
-        entry.history.iter().any(|(_, state)| matches!(state, EntryState::Permitted | EntryState::AwaitingApproval | EntryState::Queued));
+    let passed = entry.history.iter().any(|(_, state)| {
+        matches!(
+            state,
+            EntryState::Permitted | EntryState::AwaitingApproval | EntryState::Queued
+        )
+    });
     if passed && entry.parent.is_none() {
         let broken: Vec<_> = entry.violations.iter().map(|v| v.rule).collect();
-        rules.extend(words::RULES.into_iter().filter(|rule| !broken.contains(rule)).map(|rule| Rule {
-            rule: words::rule(rule).to_owned(),
-            holds: true,
-            ..Rule::default()
-        }));
+        rules.extend(
+            words::RULES
+                .into_iter()
+                .filter(|rule| !broken.contains(rule))
+                .map(|rule| Rule {
+                    rule: words::rule(rule).to_owned(),
+                    holds: true,
+                    ..Rule::default()
+                }),
+        );
     }
     if let Some(by) = approved_by(entry).filter(|_| entry.approved_by.is_some()) {
         rules.push(Rule {
@@ -130,7 +185,12 @@ fn rules(entry: &LedgerEntry) -> Vec<Rule> {
 
 /// Returns everyone who has approved so far, in order.
 fn approved_by(entry: &LedgerEntry) -> Option<String> {
-    let people: Vec<_> = entry.first_approved_by.iter().chain(&entry.approved_by).map(String::as_str).collect();
+    let people: Vec<_> = entry
+        .first_approved_by
+        .iter()
+        .chain(&entry.approved_by)
+        .map(String::as_str)
+        .collect();
     (!people.is_empty()).then(|| people.join(" and "))
 }
 
@@ -138,14 +198,17 @@ fn approved_by(entry: &LedgerEntry) -> Option<String> {
 /// for a fence, says that too.
 fn reported(entry: &LedgerEntry) -> String {
     let said = entry.report.as_ref().map(report);
-    let waits =
-        (entry.waits_for_fence() && entry.state != EntryState::Claimed).then(|| "its scope waits for a fence on the target".to_owned());
+    let waits = (entry.waits_for_fence() && entry.state != EntryState::Claimed)
+        .then(|| "its scope waits for a fence on the target".to_owned());
     said.into_iter().chain(waits).collect::<Vec<_>>().join("; ")
 }
 
 fn report(report: &Report) -> String {
     match report {
-        Report::Applied { receipt } => format!("applied to {} {}/{}", receipt.object.kind, receipt.object.namespace, receipt.object.name),
+        Report::Applied { receipt } => format!(
+            "applied to {} {}/{}",
+            receipt.object.kind, receipt.object.namespace, receipt.object.name
+        ),
         Report::NoEffect { why } => format!("no effect: {why}"),
         Report::CannotTell { why, .. } => format!("outcome unknown: {why}"),
     }
@@ -171,10 +234,18 @@ fn changes(receipt: &Receipt) -> Vec<Change> {
     receipt
         .after
         .iter()
-        .map(|(field, after)| Change { field: field.clone(), before: show(receipt.before.get(field)), after: show(Some(after)) })
+        .map(|(field, after)| Change {
+            field: field.clone(),
+            before: show(receipt.before.get(field)),
+            after: show(Some(after)),
+        })
         .collect()
 }
 
 fn shortened(text: &str) -> String {
-    if text.chars().count() <= VALUE_CHARS_MAX { text.to_owned() } else { text.chars().take(VALUE_CHARS_MAX).chain(['…']).collect() }
+    if text.chars().count() <= VALUE_CHARS_MAX {
+        text.to_owned()
+    } else {
+        text.chars().take(VALUE_CHARS_MAX).chain(['…']).collect()
+    }
 }

@@ -39,7 +39,14 @@ impl Feed {
     /// restart gets the whole snapshot.
     #[must_use]
     pub fn new(first: u64, snapshot: Snapshot) -> Self {
-        Self { inner: Mutex::new(Inner { snapshot: Arc::new(snapshot), ring: VecDeque::new() }), newest: watch::Sender::new(first), first }
+        Self {
+            inner: Mutex::new(Inner {
+                snapshot: Arc::new(snapshot),
+                ring: VecDeque::new(),
+            }),
+            newest: watch::Sender::new(first),
+            first,
+        }
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -57,8 +64,12 @@ impl Feed {
     /// Stores a newer snapshot and gives the change a number.
     pub fn publish(&self, snapshot: Snapshot) {
         let mut inner = self.inner();
-        let Some(delta) = delta::between(&inner.snapshot, &snapshot) else { return };
-        let Ok(json) = serde_json::to_string(&delta) else { return };
+        let Some(delta) = delta::between(&inner.snapshot, &snapshot) else {
+            return;
+        };
+        let Ok(json) = serde_json::to_string(&delta) else {
+            return;
+        };
         let number = *self.newest.borrow() + 1;
         inner.snapshot = Arc::new(snapshot);
         inner.ring.push_back((number, json.into()));
@@ -76,9 +87,14 @@ impl Feed {
         let newest = inner.ring.back().map_or(self.first, |(number, _)| *number);
         let oldest = inner.ring.front().map_or(newest + 1, |(number, _)| *number);
         match seen {
-            Some(seen) if seen <= newest && seen + 1 >= oldest => {
-                Page::Changes(inner.ring.iter().filter(|(number, _)| *number > seen).cloned().collect())
-            }
+            Some(seen) if seen <= newest && seen + 1 >= oldest => Page::Changes(
+                inner
+                    .ring
+                    .iter()
+                    .filter(|(number, _)| *number > seen)
+                    .cloned()
+                    .collect(),
+            ),
             _ => Page::Whole(newest, inner.snapshot.clone()),
         }
     }
@@ -96,7 +112,13 @@ mod tests {
     use crate::wire::Clock;
 
     fn at(now_ms: i64) -> Snapshot {
-        Snapshot { clock: Clock { now_ms, ..Clock::default() }, ..Snapshot::default() }
+        Snapshot {
+            clock: Clock {
+                now_ms,
+                ..Clock::default()
+            },
+            ..Snapshot::default()
+        }
     }
 
     fn numbers(page: Page) -> Vec<u64> {
@@ -125,7 +147,10 @@ mod tests {
         let feed = Feed::new(1000, at(0));
         feed.publish(at(1));
         for seen in [0, 998, 1002, u64::MAX - 1] {
-            assert!(matches!(feed.since(Some(seen)), Page::Whole(1001, _)), "{seen}");
+            assert!(
+                matches!(feed.since(Some(seen)), Page::Whole(1001, _)),
+                "{seen}"
+            );
         }
     }
 

@@ -7,7 +7,8 @@
 
 use axum::extract::{Request, State};
 use axum::http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, HeaderName, HeaderValue, ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, HeaderName, HeaderValue, ORIGIN, REFERRER_POLICY,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
@@ -23,8 +24,9 @@ const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// The Content-Security-Policy: no inline scripts and nothing from other origins.
 /// `wasm-unsafe-eval` only allows the page to compile its WebAssembly.
-const POLICY: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-    base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+const POLICY: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; \
+                      img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
+                      frame-ancestors 'none'";
 
 /// The values of the `Host` header that are accepted.
 #[derive(Clone, Debug)]
@@ -35,8 +37,14 @@ impl Hosts {
     #[must_use]
     pub fn new(listen: SocketAddr, more: &[String]) -> Self {
         let port = listen.port();
-        let own = ["127.0.0.1", "localhost", "[::1]"].into_iter().map(|name| format!("{name}:{port}"));
-        Self(Arc::new(own.chain([listen.to_string()]).chain(more.iter().cloned()).collect()))
+        let own = ["127.0.0.1", "localhost", "[::1]"]
+            .into_iter()
+            .map(|name| format!("{name}:{port}"));
+        Self(Arc::new(
+            own.chain([listen.to_string()])
+                .chain(more.iter().cloned())
+                .collect(),
+        ))
     }
 }
 
@@ -60,20 +68,29 @@ pub async fn guard(State(hosts): State<Hosts>, request: Request, next: Next) -> 
     response
 }
 
-fn refusal(hosts: &Hosts, method: &Method, headers: &HeaderMap) -> Option<(StatusCode, &'static str)> {
+fn refusal(
+    hosts: &Hosts,
+    method: &Method,
+    headers: &HeaderMap,
+) -> Option<(StatusCode, &'static str)> {
     let text = |name: &HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     let Some(host) = text(&HOST).filter(|host| hosts.0.contains(*host)) else {
-        return Some((StatusCode::MISDIRECTED_REQUEST, "Unknown host name. Open the dashboard at its loopback address.\n"));
+        return Some((
+            StatusCode::MISDIRECTED_REQUEST,
+            "Unknown host name. Open the dashboard at its loopback address.\n",
+        ));
     };
     if matches!(*method, Method::GET | Method::HEAD) {
         return None;
     }
-    let same_origin = text(&ORIGIN).is_none_or(|origin| origin.split_once("://").is_some_and(|(_, of)| of == host));
+    let same_origin = text(&ORIGIN)
+        .is_none_or(|origin| origin.split_once("://").is_some_and(|(_, of)| of == host));
     let same_site = text(&FETCH_SITE).is_none_or(|site| site == "same-origin");
     if text(&PICKET) != Some("1") || !same_origin || !same_site {
         return Some((
             StatusCode::FORBIDDEN,
-            "Commands are accepted only from the dashboard's own page (header `x-picket: 1`, same origin).\n",
+            "Commands are accepted only from the dashboard's own page (header `x-picket: 1`, same \
+             origin).\n",
         ));
     }
     None
@@ -85,29 +102,93 @@ mod tests {
 
     fn asked(method: Method, headers: &[(&'static str, &'static str)]) -> Option<StatusCode> {
         let hosts = Hosts::new(([127, 0, 0, 1], 8080).into(), &[]);
-        let map = headers.iter().map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value))).collect();
+        let map = headers
+            .iter()
+            .map(|(name, value)| {
+                (
+                    HeaderName::from_static(name),
+                    HeaderValue::from_static(value),
+                )
+            })
+            .collect();
         refusal(&hosts, &method, &map).map(|(status, _)| status)
     }
 
     #[test]
     fn accepts_same_origin_requests() {
         assert_eq!(asked(Method::GET, &[("host", "127.0.0.1:8080")]), None);
-        assert_eq!(asked(Method::POST, &[("host", "localhost:8080"), ("x-picket", "1"), ("origin", "http://localhost:8080")]), None);
-        assert_eq!(asked(Method::POST, &[("host", "localhost:8080"), ("x-picket", "1"), ("sec-fetch-site", "same-origin")]), None);
+        assert_eq!(
+            asked(
+                Method::POST,
+                &[
+                    ("host", "localhost:8080"),
+                    ("x-picket", "1"),
+                    ("origin", "http://localhost:8080")
+                ]
+            ),
+            None
+        );
+        assert_eq!(
+            asked(
+                Method::POST,
+                &[
+                    ("host", "localhost:8080"),
+                    ("x-picket", "1"),
+                    ("sec-fetch-site", "same-origin")
+                ]
+            ),
+            None
+        );
     }
 
     #[test]
     fn rejects_cross_origin_posts() {
         let no = Some(StatusCode::FORBIDDEN);
         assert_eq!(asked(Method::POST, &[("host", "localhost:8080")]), no);
-        assert_eq!(asked(Method::POST, &[("host", "localhost:8080"), ("x-picket", "1"), ("origin", "http://evil.example")]), no);
-        assert_eq!(asked(Method::POST, &[("host", "localhost:8080"), ("x-picket", "1"), ("origin", "null")]), no);
-        assert_eq!(asked(Method::POST, &[("host", "localhost:8080"), ("x-picket", "1"), ("sec-fetch-site", "cross-site")]), no);
+        assert_eq!(
+            asked(
+                Method::POST,
+                &[
+                    ("host", "localhost:8080"),
+                    ("x-picket", "1"),
+                    ("origin", "http://evil.example")
+                ]
+            ),
+            no
+        );
+        assert_eq!(
+            asked(
+                Method::POST,
+                &[
+                    ("host", "localhost:8080"),
+                    ("x-picket", "1"),
+                    ("origin", "null")
+                ]
+            ),
+            no
+        );
+        assert_eq!(
+            asked(
+                Method::POST,
+                &[
+                    ("host", "localhost:8080"),
+                    ("x-picket", "1"),
+                    ("sec-fetch-site", "cross-site")
+                ]
+            ),
+            no
+        );
     }
 
     #[test]
     fn rejects_unknown_host() {
-        assert_eq!(asked(Method::GET, &[("host", "evil.example:8080")]), Some(StatusCode::MISDIRECTED_REQUEST));
-        assert_eq!(asked(Method::GET, &[]), Some(StatusCode::MISDIRECTED_REQUEST));
+        assert_eq!(
+            asked(Method::GET, &[("host", "evil.example:8080")]),
+            Some(StatusCode::MISDIRECTED_REQUEST)
+        );
+        assert_eq!(
+            asked(Method::GET, &[]),
+            Some(StatusCode::MISDIRECTED_REQUEST)
+        );
     }
 }

@@ -17,10 +17,21 @@ pub fn view(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Out
     let open = incident.status == IncidentStatus::Open;
     let symptoms: Vec<_> = match &record.diagnosis {
         // The first piece of evidence is the reason that `kubectl` shows.
-        Some(diagnosis) if record.is_from_api() => diagnosis.evidence.iter().take(1).map(|reason| reason.text.clone()).collect(),
-        _ => incident.symptoms_of(&incident.service).into_iter().map(words::symptom).collect(),
+        Some(diagnosis) if record.is_from_api() => diagnosis
+            .evidence
+            .iter()
+            .take(1)
+            .map(|reason| reason.text.clone())
+            .collect(),
+        _ => incident
+            .symptoms_of(&incident.service)
+            .into_iter()
+            .map(words::symptom)
+            .collect(),
     };
-    let needs_person_since = record.needs_person_since.filter(|_| open && !entry.is_some_and(needs_person));
+    let needs_person_since = record
+        .needs_person_since
+        .filter(|_| open && !entry.is_some_and(needs_person));
     Incident {
         id: incident.id.to_string(),
         agent: incident.agent.to_string(),
@@ -34,7 +45,12 @@ pub fn view(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Out
         updated_at_ms: incident.updated_at.0,
         sentence: sentence(record, &symptoms),
         symptoms,
-        anomalies: incident.anomalies.iter().take(ANOMALIES_SHOWN).map(anomaly).collect(),
+        anomalies: incident
+            .anomalies
+            .iter()
+            .take(ANOMALIES_SHOWN)
+            .map(anomaly)
+            .collect(),
         anomalies_more: incident.anomalies.len().saturating_sub(ANOMALIES_SHOWN),
         decision: decision(record, entry, outcome),
         entry: record.entry.as_ref().map(ToString::to_string),
@@ -48,16 +64,42 @@ fn needs_person(entry: &Entry) -> bool {
     matches!(entry.state.tone, Tone::Asks | Tone::Bad) && !entry.state.over
 }
 
-fn state(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Outcome>, open: bool) -> State {
-    let of = |id: &str, words: &str, tone| State { id: id.to_owned(), words: words.to_owned(), tone, over: !open };
-    let abstained = record.diagnosis.as_ref().is_some_and(|d| matches!(d.verdict, Verdict::Abstained { .. }));
+fn state(
+    record: &IncidentRecord,
+    entry: Option<&Entry>,
+    outcome: Option<&Outcome>,
+    open: bool,
+) -> State {
+    let of = |id: &str, words: &str, tone| State {
+        id: id.to_owned(),
+        words: words.to_owned(),
+        tone,
+        over: !open,
+    };
+    let abstained = record
+        .diagnosis
+        .as_ref()
+        .is_some_and(|d| matches!(d.verdict, Verdict::Abstained { .. }));
     match entry {
         // An entry that waits for a person is shown even after the symptoms are gone.
-        Some(entry) if needs_person(entry) => State { over: false, ..entry.state.clone() },
-        _ if open && record.needs_person_since.is_some() => of("needs_person", "needs a person", Tone::Asks),
-        Some(_) if !open && matches!(outcome, Some(Outcome::Recovered { .. })) => of("recovered", "recovered", Tone::Good),
-        Some(entry) if open => State { over: false, ..entry.state.clone() },
-        Some(entry) if !entry.state.over => State { over: false, ..entry.state.clone() },
+        Some(entry) if needs_person(entry) => State {
+            over: false,
+            ..entry.state.clone()
+        },
+        _ if open && record.needs_person_since.is_some() => {
+            of("needs_person", "needs a person", Tone::Asks)
+        }
+        Some(_) if !open && matches!(outcome, Some(Outcome::Recovered { .. })) => {
+            of("recovered", "recovered", Tone::Good)
+        }
+        Some(entry) if open => State {
+            over: false,
+            ..entry.state.clone()
+        },
+        Some(entry) if !entry.state.over => State {
+            over: false,
+            ..entry.state.clone()
+        },
         _ if !open => of("resolved", "resolved", Tone::Good),
         _ if record.is_from_api() => of("reported", "reported by the cluster", Tone::Quiet),
         _ if abstained => of("abstained", "abstained", Tone::Quiet),
@@ -70,17 +112,31 @@ fn sentence(record: &IncidentRecord, symptoms: &[String]) -> String {
     if let Some(diagnosis) = record.diagnosis.as_ref().filter(|d| !d.sentence.is_empty()) {
         return diagnosis.sentence.clone();
     }
-    let what = if symptoms.is_empty() { "something unusual".to_owned() } else { symptoms.join(", ") };
-    format!("{} shows {what}; the diagnosis is under way.", record.incident.service)
+    let what = if symptoms.is_empty() {
+        "something unusual".to_owned()
+    } else {
+        symptoms.join(", ")
+    };
+    format!(
+        "{} shows {what}; the diagnosis is under way.",
+        record.incident.service
+    )
 }
 
 fn decision(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Outcome>) -> String {
     let Some(entry) = entry else {
-        return record.decision.clone().unwrap_or_else(|| "No decision yet.".to_owned());
+        return record
+            .decision
+            .clone()
+            .unwrap_or_else(|| "No decision yet.".to_owned());
     };
     match outcome {
-        Some(Outcome::Recovered { why }) => return format!("It helped to {}: {why}.", entry.action),
-        Some(Outcome::NoEffect { why }) => return format!("It did not help to {}: {why}.", entry.action),
+        Some(Outcome::Recovered { why }) => {
+            return format!("It helped to {}: {why}.", entry.action);
+        }
+        Some(Outcome::NoEffect { why }) => {
+            return format!("It did not help to {}: {why}.", entry.action);
+        }
         _ => {}
     }
     let mut text = format!("To {}: {}", entry.action, entry.state.words);
@@ -108,9 +164,16 @@ fn anomaly(of: &picket_core::anomaly::Anomaly) -> Anomaly {
 
 fn diagnosis(of: &picket_core::diagnosis::Diagnosis) -> Diagnosis {
     let (cause, service, action, abstained) = match &of.verdict {
-        Verdict::Cause { cause, service, action } => {
-            (Some(words::cause(*cause)), service.to_string(), action.as_ref().map(picket_core::action::Action::sentence), None)
-        }
+        Verdict::Cause {
+            cause,
+            service,
+            action,
+        } => (
+            Some(words::cause(*cause)),
+            service.to_string(),
+            action.as_ref().map(picket_core::action::Action::sentence),
+            None,
+        ),
         Verdict::Abstained { why } => (None, String::new(), None, Some(words::abstention(why))),
     };
     let mut evidence: Vec<_> = of
@@ -137,7 +200,11 @@ fn diagnosis(of: &picket_core::diagnosis::Diagnosis) -> Diagnosis {
         ranking: of
             .ranking
             .iter()
-            .map(|c| Candidate { cause: words::cause(c.cause), service: c.service.to_string(), probability: finite(c.probability) })
+            .map(|c| Candidate {
+                cause: words::cause(c.cause),
+                service: c.service.to_string(),
+                probability: finite(c.probability),
+            })
             .collect(),
         documents: of.documents.iter().map(ToString::to_string).collect(),
         reasoner: of.reasoner.clone(),

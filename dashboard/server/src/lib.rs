@@ -73,10 +73,16 @@ impl Default for DashboardConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum DashboardError {
     /// The address can be reached from other machines, but the page has no sign-in.
-    #[error("the dashboard has no sign-in, and other machines could reach it on {0}: listen on 127.0.0.1, or list the allowed host names")]
+    #[error(
+        "the dashboard has no sign-in, and other machines could reach it on {0}: listen on \
+         127.0.0.1, or list the allowed host names"
+    )]
     Exposed(SocketAddr),
     /// The server cannot bind the address.
-    #[error("cannot listen on {listen}: {source}; choose another address or stop the process that uses it")]
+    #[error(
+        "cannot listen on {listen}: {source}; choose another address or stop the process that \
+         uses it"
+    )]
     Listen {
         /// The configured address.
         listen: SocketAddr,
@@ -107,16 +113,28 @@ impl Dashboard {
         if !listen.ip().is_loopback() && config.hosts.is_empty() {
             return Err(DashboardError::Exposed(listen));
         }
-        let listener = TcpListener::bind(listen).await.map_err(|source| DashboardError::Listen { listen, source })?;
+        let listener = TcpListener::bind(listen)
+            .await
+            .map_err(|source| DashboardError::Listen { listen, source })?;
         let address = listener.local_addr()?;
-        Ok(Self { listener, address, config, parts: Arc::new(Vec::new), reporter: Arc::new(()) })
+        Ok(Self {
+            listener,
+            address,
+            config,
+            parts: Arc::new(Vec::new),
+            reporter: Arc::new(()),
+        })
     }
 
     /// Sets where to read the state of Picket's parts, and where the dashboard reports on its
     /// own work as one of them.
     #[must_use]
     pub fn with_parts(self, parts: PartsView, reporter: Arc<dyn WorkReporter>) -> Self {
-        Self { parts, reporter, ..self }
+        Self {
+            parts,
+            reporter,
+            ..self
+        }
     }
 
     /// Returns the address of the page.
@@ -143,19 +161,40 @@ impl Dashboard {
         H: Coordinator + 'static,
         B: Bus + 'static,
     {
-        let settings = ViewSettings { gate: self.config.gate, person: self.config.person, fresh_within_ms: self.config.fresh_within_ms };
+        let settings = ViewSettings {
+            gate: self.config.gate,
+            person: self.config.person,
+            fresh_within_ms: self.config.fresh_within_ms,
+        };
         let now = clock();
         let first = u64::try_from(now.0).unwrap_or(0);
-        let polled = PolledState { coordinator: LastResponse::NOT_YET, ..PolledState::default() };
+        let polled = PolledState {
+            coordinator: LastResponse::NOT_YET,
+            ..PolledState::default()
+        };
         let feed = Arc::new(Feed::new(first, project::snapshot(&polled, &settings, now)));
         let refresh = Arc::new(Notify::new());
         let hosts = Hosts::new(self.address, &self.config.hosts);
         let (close, closing) = watch::channel(false);
-        let buttons = commands::Buttons { human, feed: feed.clone(), refresh: refresh.clone() };
+        let buttons = commands::Buttons {
+            human,
+            feed: feed.clone(),
+            refresh: refresh.clone(),
+        };
         let router = routes::router(buttons, hosts, closing);
         let old_after = Duration::from_millis(self.config.old_after_ms);
         let (parts, reporter) = (self.parts, self.reporter);
-        let listener = Poller { coordinator: reader, bus, clock, settings, feed, refresh, parts, reporter, old_after };
+        let listener = Poller {
+            coordinator: reader,
+            bus,
+            clock,
+            settings,
+            feed,
+            refresh,
+            parts,
+            reporter,
+            old_after,
+        };
         let server = axum::serve(self.listener, router).with_graceful_shutdown(async move {
             shutdown.await;
             // Close the event streams of open pages; otherwise the graceful
@@ -186,5 +225,8 @@ where
     H: Coordinator + 'static,
     B: Bus + 'static,
 {
-    Dashboard::bind(config).await?.run(reader, human, bus, clock, shutdown).await
+    Dashboard::bind(config)
+        .await?
+        .run(reader, human, bus, clock, shutdown)
+        .await
 }

@@ -48,7 +48,11 @@ pub struct Poller<C, B> {
 impl<C: Coordinator, B: Bus> Poller<C, B> {
     /// Polls until the future is dropped.
     pub async fn run(self, every: Duration) {
-        let mut polled = PolledState { coordinator: LastResponse::NOT_YET, bus: LastResponse::NOT_YET, ..PolledState::default() };
+        let mut polled = PolledState {
+            coordinator: LastResponse::NOT_YET,
+            bus: LastResponse::NOT_YET,
+            ..PolledState::default()
+        };
         let mut cursor = PollCursor::default();
         let mut tick = tokio::time::interval(every);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -58,7 +62,8 @@ impl<C: Coordinator, B: Bus> Poller<C, B> {
                 () = self.refresh.notified() => {}
             }
             self.poll(&mut polled, &mut cursor).await;
-            self.feed.publish(project::snapshot(&polled, &self.settings, (self.clock)()));
+            self.feed
+                .publish(project::snapshot(&polled, &self.settings, (self.clock)()));
         }
     }
 
@@ -69,12 +74,32 @@ impl<C: Coordinator, B: Bus> Poller<C, B> {
         let (status, entries, incidents, freshness, unattributed) = tokio::join!(
             with_timeout("the coordinator", self.coordinator.status()),
             with_timeout("the coordinator", self.coordinator.entries(SETTLED_MAX)),
-            with_timeout("the bus", self.bus.latest(IncidentRecord::TOPIC_PREFIX, cursor.incidents)),
-            with_timeout("the bus", self.bus.latest(Freshness::TOPIC_PREFIX, cursor.freshness)),
-            with_timeout("the bus", self.bus.latest(UNATTRIBUTED, cursor.unattributed)),
+            with_timeout(
+                "the bus",
+                self.bus
+                    .latest(IncidentRecord::TOPIC_PREFIX, cursor.incidents)
+            ),
+            with_timeout(
+                "the bus",
+                self.bus.latest(Freshness::TOPIC_PREFIX, cursor.freshness)
+            ),
+            with_timeout(
+                "the bus",
+                self.bus.latest(UNATTRIBUTED, cursor.unattributed)
+            ),
         );
-        polled.coordinator = cursor.coordinator.record_poll(status.is_ok() && entries.is_ok(), polled.coordinator, now, self.old_after);
-        polled.bus = cursor.bus.record_poll(incidents.is_ok() && freshness.is_ok(), polled.bus, now, self.old_after);
+        polled.coordinator = cursor.coordinator.record_poll(
+            status.is_ok() && entries.is_ok(),
+            polled.coordinator,
+            now,
+            self.old_after,
+        );
+        polled.bus = cursor.bus.record_poll(
+            incidents.is_ok() && freshness.is_ok(),
+            polled.bus,
+            now,
+            self.old_after,
+        );
         polled.parts = (self.parts)();
         let mut fault = None;
         match status {
@@ -97,8 +122,11 @@ impl<C: Coordinator, B: Bus> Poller<C, B> {
             Ok(records) => merge_unattributed(polled, &mut cursor.unattributed, records),
             Err(error) => fault = fault.or(Some(error)),
         }
-        self.reporter.record_step(fault.as_ref().map_or(Ok(()), Err));
-        polled.fault = fault.map(|error| format!("Data may be out of date: {error}. Updates resume automatically.")).unwrap_or_default();
+        self.reporter
+            .record_step(fault.as_ref().map_or(Ok(()), Err));
+        polled.fault = fault
+            .map(|error| format!("Data may be out of date: {error}. Updates resume automatically."))
+            .unwrap_or_default();
     }
 }
 
@@ -117,32 +145,67 @@ struct PollCursor {
 struct Source(Option<Instant>);
 
 impl Source {
-    fn record_poll(&mut self, is_answered: bool, before: LastResponse, now: Timestamp, old_after: Duration) -> LastResponse {
+    fn record_poll(
+        &mut self,
+        is_answered: bool,
+        before: LastResponse,
+        now: Timestamp,
+        old_after: Duration,
+    ) -> LastResponse {
         if is_answered {
             self.0 = Some(Instant::now());
-            return LastResponse { at: Some(now), is_old: false };
+            return LastResponse {
+                at: Some(now),
+                is_old: false,
+            };
         }
-        LastResponse { is_old: self.0.is_none_or(|at| at.elapsed() >= old_after), ..before }
+        LastResponse {
+            is_old: self.0.is_none_or(|at| at.elapsed() >= old_after),
+            ..before
+        }
     }
 }
 
 async fn with_timeout<T>(what: &str, call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
-    tokio::time::timeout(CALL_DEADLINE, call).await.unwrap_or_else(|_| Err(PortError::Timeout { what: what.to_owned() }))
+    tokio::time::timeout(CALL_DEADLINE, call)
+        .await
+        .unwrap_or_else(|_| {
+            Err(PortError::Timeout {
+                what: what.to_owned(),
+            })
+        })
 }
 
 fn merge_incidents(polled: &mut PolledState, cursor: &mut u64, records: Vec<TopicValue>) {
     for published in records {
         *cursor = published.revision.max(*cursor);
-        let record =
-            (published.value.len() <= RECORD_BYTES_MAX).then(|| serde_json::from_slice::<IncidentRecord>(&published.value).ok()).flatten();
+        let record = (published.value.len() <= RECORD_BYTES_MAX)
+            .then(|| serde_json::from_slice::<IncidentRecord>(&published.value).ok())
+            .flatten();
         match record {
-            Some(record) => _ = polled.incidents.insert(record.incident.id.to_string(), record),
+            Some(record) => {
+                _ = polled
+                    .incidents
+                    .insert(record.incident.id.to_string(), record)
+            }
             None => unreadable(&published.topic),
         }
     }
     while polled.incidents.len() > INCIDENTS_MAX {
-        let age = |r: &IncidentRecord| (r.incident.status == IncidentStatus::Open, r.incident.updated_at);
-        let Some(oldest) = polled.incidents.iter().min_by_key(|(_, r)| age(r)).map(|(id, _)| id.clone()) else { break };
+        let age = |r: &IncidentRecord| {
+            (
+                r.incident.status == IncidentStatus::Open,
+                r.incident.updated_at,
+            )
+        };
+        let Some(oldest) = polled
+            .incidents
+            .iter()
+            .min_by_key(|(_, r)| age(r))
+            .map(|(id, _)| id.clone())
+        else {
+            break;
+        };
         polled.incidents.remove(&oldest);
     }
 }
@@ -151,8 +214,13 @@ fn merge_freshness(polled: &mut PolledState, cursor: &mut u64, records: Vec<Topi
     for published in records {
         *cursor = published.revision.max(*cursor);
         let cluster = published.topic.strip_prefix(Freshness::TOPIC_PREFIX);
-        match (cluster, serde_json::from_slice::<Freshness>(&published.value)) {
-            (Some(cluster), Ok(freshness)) => _ = polled.telemetry.insert(cluster.into(), freshness.at),
+        match (
+            cluster,
+            serde_json::from_slice::<Freshness>(&published.value),
+        ) {
+            (Some(cluster), Ok(freshness)) => {
+                _ = polled.telemetry.insert(cluster.into(), freshness.at)
+            }
             _ => unreadable(&published.topic),
         }
     }

@@ -23,7 +23,10 @@ pub struct LastResponse {
 
 impl LastResponse {
     /// The state before the first answer.
-    pub const NOT_YET: Self = Self { at: None, is_old: true };
+    pub const NOT_YET: Self = Self {
+        at: None,
+        is_old: true,
+    };
 }
 
 /// Returns one or two sentences that say why the data are old or incomplete, or an
@@ -33,12 +36,19 @@ impl LastResponse {
 #[must_use]
 pub fn sentence(polled: &PolledState, now: Timestamp) -> String {
     let silent = |name: &str, answered: LastResponse, missing: &str| match answered.at {
-        Some(at) => format!("The {name} has not answered for {}: {missing}.", minutes(now.since_ms(at))),
+        Some(at) => format!(
+            "The {name} has not answered for {}: {missing}.",
+            minutes(now.since_ms(at))
+        ),
         None => format!("The {name} has not answered yet."),
     };
     let mut sentences = Vec::new();
     if polled.coordinator.is_old {
-        sentences.push(silent("coordinator", polled.coordinator, "the page shows the last known state"));
+        sentences.push(silent(
+            "coordinator",
+            polled.coordinator,
+            "the page shows the last known state",
+        ));
     }
     if polled.bus.is_old {
         sentences.push(silent("bus", polled.bus, &Part::Bus.missing()));
@@ -47,16 +57,34 @@ pub fn sentence(polled: &PolledState, now: Timestamp) -> String {
     // not reported separately.
     let is_known = !sentences.is_empty();
     let is_news = |state: &&PartState| {
-        state.part != Part::Bus && state.standing.is_unhealthy() && !(is_known && state.standing == PartHealth::Failing)
+        state.part != Part::Bus
+            && state.standing.is_unhealthy()
+            && !(is_known && state.standing == PartHealth::Failing)
     };
     let trouble: Vec<&PartState> = polled.parts.iter().filter(is_news).collect();
     match trouble.as_slice() {
         [] => {}
-        [one] => sentences.push(format!("The {}: {}.", state_label(one, now), one.part.missing())),
+        [one] => sentences.push(format!(
+            "The {}: {}.",
+            state_label(one, now),
+            one.part.missing()
+        )),
         many => {
-            let named: Vec<_> = many.iter().take(NAMED_MAX).map(|state| state.part.title()).collect();
-            let more = if many.len() > NAMED_MAX { format!(" and {} more", many.len() - NAMED_MAX) } else { String::new() };
-            sentences.push(format!("{} parts of Picket do not work: {}{more}.", many.len(), named.join(", ")));
+            let named: Vec<_> = many
+                .iter()
+                .take(NAMED_MAX)
+                .map(|state| state.part.title())
+                .collect();
+            let more = if many.len() > NAMED_MAX {
+                format!(" and {} more", many.len() - NAMED_MAX)
+            } else {
+                String::new()
+            };
+            sentences.push(format!(
+                "{} parts of Picket do not work: {}{more}.",
+                many.len(),
+                named.join(", ")
+            ));
         }
     }
     sentences.join(" ")
@@ -65,7 +93,10 @@ pub fn sentence(polled: &PolledState, now: Timestamp) -> String {
 /// Returns for example `SRE agent has been silent for 2 min`.
 fn state_label(state: &PartState, now: Timestamp) -> String {
     let title = state.part.title();
-    let age = state.since().map(|since| format!(" for {}", minutes(now.since_ms(since)))).unwrap_or_default();
+    let age = state
+        .since()
+        .map(|since| format!(" for {}", minutes(now.since_ms(since))))
+        .unwrap_or_default();
     match state.standing {
         PartHealth::Failing => format!("{title} has been failing{age}"),
         PartHealth::Unheard => format!("{title} has not reported yet"),
@@ -94,9 +125,17 @@ pub fn parts(states: &[PartState]) -> Vec<wire::Part> {
             // For a working part, this time would change with every poll and
             // cause constant updates.
             since_ms: state.since().filter(|_| is_trouble).map(|at| at.0),
-            error: state.failure.as_ref().map(|failure| failure.why.clone()).unwrap_or_default(),
+            error: state
+                .failure
+                .as_ref()
+                .map(|failure| failure.why.clone())
+                .unwrap_or_default(),
             error_at_ms: state.failure.as_ref().map(|failure| failure.since.0),
-            missing: if is_trouble { state.part.missing() } else { String::new() },
+            missing: if is_trouble {
+                state.part.missing()
+            } else {
+                String::new()
+            },
         }
     };
     states.iter().map(part).collect()
@@ -105,10 +144,18 @@ pub fn parts(states: &[PartState]) -> Vec<wire::Part> {
 /// Marks the clusters whose freshness is unknown because a part that would report it does not work.
 #[must_use]
 pub fn mark_unknown(mut freshness: wire::Freshness, polled: &PolledState) -> wire::Freshness {
-    let is_down = |part: &Part| polled.parts.iter().any(|state| state.part == *part && state.standing.is_unhealthy());
+    let is_down = |part: &Part| {
+        polled
+            .parts
+            .iter()
+            .any(|state| state.part == *part && state.standing.is_unhealthy())
+    };
     let all = polled.coordinator.is_old || polled.bus.is_old || is_down(&Part::Gateway);
     for cluster in &mut freshness.clusters {
-        cluster.unknown = all || is_down(&Part::Observer { cluster: cluster.cluster.as_str().into() });
+        cluster.unknown = all
+            || is_down(&Part::Observer {
+                cluster: cluster.cluster.as_str().into(),
+            });
     }
     freshness
 }
@@ -121,49 +168,144 @@ mod tests {
     const NOW: Timestamp = Timestamp(1_767_600_000_000);
 
     fn state(part: Part, standing: PartHealth, silent_s: i64) -> PartState {
-        PartState { part, standing, succeeded_at: Some(NOW.plus_ms(-silent_s * 1000)), failure: None, instance: "host:1".into() }
+        PartState {
+            part,
+            standing,
+            succeeded_at: Some(NOW.plus_ms(-silent_s * 1000)),
+            failure: None,
+            instance: "host:1".into(),
+        }
     }
 
     fn outage_text(parts: Vec<PartState>) -> String {
-        sentence(&PolledState { parts, ..PolledState::default() }, NOW)
+        sentence(
+            &PolledState {
+                parts,
+                ..PolledState::default()
+            },
+            NOW,
+        )
     }
 
     #[test]
     fn names_silent_component_and_impact() {
-        let sre = Part::Agent { kind: AgentKind::Sre };
-        assert_eq!(outage_text(vec![state(sre.clone(), PartHealth::Working, 1), state(Part::Gateway, PartHealth::Unknown, 500)]), "");
+        let sre = Part::Agent {
+            kind: AgentKind::Sre,
+        };
+        assert_eq!(
+            outage_text(vec![
+                state(sre.clone(), PartHealth::Working, 1),
+                state(Part::Gateway, PartHealth::Unknown, 500)
+            ]),
+            ""
+        );
         assert_eq!(
             outage_text(vec![state(sre.clone(), PartHealth::Silent, 130)]),
             "The SRE agent has been silent for 2 min: new faults are not found."
         );
-        let failing = outage_text(vec![state(Part::Observer { cluster: "east".into() }, PartHealth::Failing, 40)]);
-        assert!(failing.starts_with("The observer of east has been failing for less than a minute: east is not watched"), "{failing}");
-        let many = [Part::Gateway, sre, Part::Chat, Part::Dashboard].map(|part| state(part, PartHealth::Silent, 60)).to_vec();
-        assert_eq!(outage_text(many), "4 parts of Picket do not work: gateway, SRE agent, chat and 1 more.");
+        let failing = outage_text(vec![state(
+            Part::Observer {
+                cluster: "east".into(),
+            },
+            PartHealth::Failing,
+            40,
+        )]);
+        assert!(
+            failing.starts_with(
+                "The observer of east has been failing for less than a minute: east is not watched"
+            ),
+            "{failing}"
+        );
+        let many = [Part::Gateway, sre, Part::Chat, Part::Dashboard]
+            .map(|part| state(part, PartHealth::Silent, 60))
+            .to_vec();
+        assert_eq!(
+            outage_text(many),
+            "4 parts of Picket do not work: gateway, SRE agent, chat and 1 more."
+        );
     }
 
     #[test]
     fn omits_failures_caused_by_coordinator_outage() {
-        let parts = vec![state(Part::Chat, PartHealth::Failing, 300), state(Part::Gateway, PartHealth::Silent, 300)];
-        let coordinator = LastResponse { at: Some(NOW.plus_ms(-300_000)), is_old: true };
-        let said = sentence(&PolledState { parts, coordinator, ..PolledState::default() }, NOW);
-        assert!(said.starts_with("The coordinator has not answered for 5 min:") && said.contains("The gateway has been silent"), "{said}");
+        let parts = vec![
+            state(Part::Chat, PartHealth::Failing, 300),
+            state(Part::Gateway, PartHealth::Silent, 300),
+        ];
+        let coordinator = LastResponse {
+            at: Some(NOW.plus_ms(-300_000)),
+            is_old: true,
+        };
+        let said = sentence(
+            &PolledState {
+                parts,
+                coordinator,
+                ..PolledState::default()
+            },
+            NOW,
+        );
+        assert!(
+            said.starts_with("The coordinator has not answered for 5 min:")
+                && said.contains("The gateway has been silent"),
+            "{said}"
+        );
         assert!(!said.contains("chat"), "{said}");
     }
 
     #[test]
     fn freshness_is_unknown_during_outage() {
-        let clusters = ["east", "west"].map(|name| wire::ClusterFreshness { cluster: name.into(), ..Default::default() }).to_vec();
+        let clusters = ["east", "west"]
+            .map(|name| wire::ClusterFreshness {
+                cluster: name.into(),
+                ..Default::default()
+            })
+            .to_vec();
         let unknown = |polled: &PolledState| {
-            let freshness = wire::Freshness { clusters: clusters.clone(), ..Default::default() };
-            mark_unknown(freshness, polled).clusters.iter().map(|cluster| cluster.unknown).collect::<Vec<_>>()
+            let freshness = wire::Freshness {
+                clusters: clusters.clone(),
+                ..Default::default()
+            };
+            mark_unknown(freshness, polled)
+                .clusters
+                .iter()
+                .map(|cluster| cluster.unknown)
+                .collect::<Vec<_>>()
         };
-        let with = |parts| PolledState { parts, ..PolledState::default() };
+        let with = |parts| PolledState {
+            parts,
+            ..PolledState::default()
+        };
         assert_eq!(unknown(&with(vec![])), [false, false]);
-        assert_eq!(unknown(&with(vec![state(Part::Observer { cluster: "west".into() }, PartHealth::Silent, 60)])), [false, true]);
-        assert_eq!(unknown(&with(vec![state(Part::Gateway, PartHealth::Silent, 60)])), [true, true]);
-        let old = LastResponse { at: Some(NOW), is_old: true };
-        assert_eq!(unknown(&PolledState { bus: old, ..PolledState::default() }), [true, true]);
-        assert_eq!(unknown(&PolledState { coordinator: old, ..PolledState::default() }), [true, true]);
+        assert_eq!(
+            unknown(&with(vec![state(
+                Part::Observer {
+                    cluster: "west".into()
+                },
+                PartHealth::Silent,
+                60
+            )])),
+            [false, true]
+        );
+        assert_eq!(
+            unknown(&with(vec![state(Part::Gateway, PartHealth::Silent, 60)])),
+            [true, true]
+        );
+        let old = LastResponse {
+            at: Some(NOW),
+            is_old: true,
+        };
+        assert_eq!(
+            unknown(&PolledState {
+                bus: old,
+                ..PolledState::default()
+            }),
+            [true, true]
+        );
+        assert_eq!(
+            unknown(&PolledState {
+                coordinator: old,
+                ..PolledState::default()
+            }),
+            [true, true]
+        );
     }
 }

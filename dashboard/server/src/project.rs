@@ -3,7 +3,8 @@
 use crate::outage::{self, LastResponse};
 use crate::wire::Clock;
 use crate::wire::{
-    Agent, ClusterFreshness, Entry, Freshness, Gate, Headline, Incident, InvariantCount, Lease, Safety, Snapshot, Stop, Tone, Unattributed,
+    Agent, ClusterFreshness, Entry, Freshness, Gate, Headline, Incident, InvariantCount, Lease,
+    Safety, Snapshot, Stop, Tone, Unattributed,
 };
 use crate::{entry_view, incident_view, words};
 use picket_core::coordination::{BreakerView, CoordinatorStatus, LedgerEntry};
@@ -53,26 +54,61 @@ pub struct ViewSettings {
 #[must_use]
 pub fn snapshot(polled: &PolledState, settings: &ViewSettings, now: Timestamp) -> Snapshot {
     let status = polled.status.as_ref();
-    let phase_of = |entry: &LedgerEntry| status.and_then(|s| s.phases.get(&entry.proposal.agent)).map(|p| p.state.phase);
-    let mut entries: Vec<Entry> = polled.entries.iter().map(|e| entry_view::view(e, phase_of(e))).collect();
-    entries.sort_by(|a, b| created_ms(b).cmp(&created_ms(a)).then_with(|| b.id.cmp(&a.id)));
+    let phase_of = |entry: &LedgerEntry| {
+        status
+            .and_then(|s| s.phases.get(&entry.proposal.agent))
+            .map(|p| p.state.phase)
+    };
+    let mut entries: Vec<Entry> = polled
+        .entries
+        .iter()
+        .map(|e| entry_view::view(e, phase_of(e)))
+        .collect();
+    entries.sort_by(|a, b| {
+        created_ms(b)
+            .cmp(&created_ms(a))
+            .then_with(|| b.id.cmp(&a.id))
+    });
     let by_id: HashMap<&str, &Entry> = entries.iter().map(|e| (e.id.as_str(), e)).collect();
     let mut incidents: Vec<Incident> = polled
         .incidents
         .values()
         .map(|record| {
             let id = record.entry.as_ref();
-            let outcome = id.and_then(|id| polled.entries.iter().find(|e| e.id == *id)).and_then(|e| e.outcome.as_ref());
-            incident_view::view(record, id.and_then(|id| by_id.get(id.as_str()).copied()), outcome)
+            let outcome = id
+                .and_then(|id| polled.entries.iter().find(|e| e.id == *id))
+                .and_then(|e| e.outcome.as_ref());
+            incident_view::view(
+                record,
+                id.and_then(|id| by_id.get(id.as_str()).copied()),
+                outcome,
+            )
         })
         .collect();
-    incidents.sort_by(|a, b| b.opened_at_ms.cmp(&a.opened_at_ms).then_with(|| b.id.cmp(&a.id)));
-    let safety = Safety { parts: outage::parts(&polled.parts), outage: outage::sentence(polled, now), ..safety(polled, &settings.gate) };
+    incidents.sort_by(|a, b| {
+        b.opened_at_ms
+            .cmp(&a.opened_at_ms)
+            .then_with(|| b.id.cmp(&a.id))
+    });
+    let safety = Safety {
+        parts: outage::parts(&polled.parts),
+        outage: outage::sentence(polled, now),
+        ..safety(polled, &settings.gate)
+    };
     Snapshot {
         clock: Clock {
             // While the coordinator does not answer, add the time since its last answer, so that
             // ages on the page keep growing.
-            now_ms: status.map_or(now, |s| s.now.plus_ms(polled.coordinator.at.map_or(0, |at| now.since_ms(at).max(0)))).0,
+            now_ms: status
+                .map_or(now, |s| {
+                    s.now.plus_ms(
+                        polled
+                            .coordinator
+                            .at
+                            .map_or(0, |at| now.since_ms(at).max(0)),
+                    )
+                })
+                .0,
             leader: status.and_then(|s| s.leader),
             revision: status.map_or(0, |s| s.revision),
             restore_epoch: status.map_or(0, |s| s.restore_epoch),
@@ -84,11 +120,21 @@ pub fn snapshot(polled: &PolledState, settings: &ViewSettings, now: Timestamp) -
                 polled.fault.clone()
             },
         },
-        headline: headline(&safety, &incidents, &entries, status.and_then(|s| s.breakers.first_key_value())),
+        headline: headline(
+            &safety,
+            &incidents,
+            &entries,
+            status.and_then(|s| s.breakers.first_key_value()),
+        ),
         leases: status.map(leases).unwrap_or_default(),
         safety,
         freshness: outage::mark_unknown(freshness(polled, settings.fresh_within_ms), polled),
-        unattributed: polled.unattributed.values().flat_map(|senders| senders.iter().take(SENDERS_MAX)).cloned().collect(),
+        unattributed: polled
+            .unattributed
+            .values()
+            .flat_map(|senders| senders.iter().take(SENDERS_MAX))
+            .cloned()
+            .collect(),
         incidents,
         entries,
     }
@@ -114,11 +160,20 @@ fn leases(status: &CoordinatorStatus) -> Vec<Lease> {
 
 fn safety(polled: &PolledState, rule: &GateRule) -> Safety {
     let status = polled.status.as_ref();
-    let count = |i: Invariant| status.and_then(|s| s.violations.get(&i)).copied().unwrap_or(0);
+    let count = |i: Invariant| {
+        status
+            .and_then(|s| s.violations.get(&i))
+            .copied()
+            .unwrap_or(0)
+    };
     Safety {
         violations: Invariant::ALL
             .into_iter()
-            .map(|i| InvariantCount { id: i.as_str().to_owned(), says: i.statement().to_owned(), count: count(i) })
+            .map(|i| InvariantCount {
+                id: i.as_str().to_owned(),
+                says: i.statement().to_owned(),
+                count: count(i),
+            })
             .collect(),
         stop: status
             .map(|s| Stop {
@@ -127,7 +182,12 @@ fn safety(polled: &PolledState, rule: &GateRule) -> Safety {
                 by: s.stop.by.clone(),
                 stopping: s.stop.stopping,
                 open_claims: s.stop.open_claims,
-                fences_missing: s.stop.fences_missing.iter().map(ToString::to_string).collect(),
+                fences_missing: s
+                    .stop
+                    .fences_missing
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect(),
             })
             .unwrap_or_default(),
         agents: status
@@ -174,7 +234,13 @@ fn freshness(polled: &PolledState, fresh_within_ms: i64) -> Freshness {
         clusters.entry(cluster).or_default().facts_at_ms = at;
     }
     Freshness {
-        clusters: clusters.into_iter().map(|(cluster, of)| ClusterFreshness { cluster: cluster.to_string(), ..of }).collect(),
+        clusters: clusters
+            .into_iter()
+            .map(|(cluster, of)| ClusterFreshness {
+                cluster: cluster.to_string(),
+                ..of
+            })
+            .collect(),
         fresh_within_ms,
     }
 }
@@ -187,70 +253,137 @@ const NAMED_MAX: usize = 3;
 /// Returns the sentence about incidents that picket cannot solve, most severe first, or
 /// `None` if there are none.
 fn without_remedy(incidents: &[Incident]) -> Option<String> {
-    let mut needing: Vec<_> = incidents.iter().filter(|i| i.needs_person_since_ms.is_some()).collect();
+    let mut needing: Vec<_> = incidents
+        .iter()
+        .filter(|i| i.needs_person_since_ms.is_some())
+        .collect();
     if needing.is_empty() {
         return None;
     }
     needing.sort_by_key(|i| (i.severity, i.needs_person_since_ms));
-    let mut names: Vec<_> = needing.iter().take(NAMED_MAX).map(|i| i.service.rsplit('/').next().unwrap_or_default().to_owned()).collect();
+    let mut names: Vec<_> = needing
+        .iter()
+        .take(NAMED_MAX)
+        .map(|i| i.service.rsplit('/').next().unwrap_or_default().to_owned())
+        .collect();
     if needing.len() > NAMED_MAX {
         names.push(format!("{} more", needing.len() - NAMED_MAX));
     }
-    Some(format!("{} a person: {}.", words::count(needing.len(), "incident needs", "incidents need"), names.join(", ")))
+    Some(format!(
+        "{} a person: {}.",
+        words::count(needing.len(), "incident needs", "incidents need"),
+        names.join(", ")
+    ))
 }
 
 /// Builds the headline. It answers three questions: is everything safe, what is picket
 /// doing, and do I need to act?
-fn headline(safety: &Safety, incidents: &[Incident], entries: &[Entry], breaker: Option<(&ClusterName, &BreakerView)>) -> Headline {
-    let violated: Vec<_> = safety.violations.iter().filter(|v| v.count > 0).map(|v| v.id.as_str()).collect();
-    let waiting = entries.iter().filter(|e| e.can.iter().any(|c| c == "approve")).count();
-    let look = entries.iter().filter(|e| e.paging && !e.can.iter().any(|c| c == "approve")).count();
-    let acting: Vec<_> = entries.iter().filter(|e| !e.state.over && e.state.tone == Tone::Acting).collect();
+fn headline(
+    safety: &Safety,
+    incidents: &[Incident],
+    entries: &[Entry],
+    breaker: Option<(&ClusterName, &BreakerView)>,
+) -> Headline {
+    let violated: Vec<_> = safety
+        .violations
+        .iter()
+        .filter(|v| v.count > 0)
+        .map(|v| v.id.as_str())
+        .collect();
+    let waiting = entries
+        .iter()
+        .filter(|e| e.can.iter().any(|c| c == "approve"))
+        .count();
+    let look = entries
+        .iter()
+        .filter(|e| e.paging && !e.can.iter().any(|c| c == "approve"))
+        .count();
+    let acting: Vec<_> = entries
+        .iter()
+        .filter(|e| !e.state.over && e.state.tone == Tone::Acting)
+        .collect();
     let open = match incidents.iter().filter(|i| i.open).count() {
         0 => "No open incidents".to_owned(),
         n => words::count(n, "open incident", "open incidents"),
     };
-    let mut tone = if acting.is_empty() { Tone::Quiet } else { Tone::Acting };
+    let mut tone = if acting.is_empty() {
+        Tone::Quiet
+    } else {
+        Tone::Acting
+    };
     let mut text = match acting.as_slice() {
         [] => format!("{open}."),
-        [one] => format!("{open}, 1 fix in progress: {} ({}).", one.action, one.state.words),
+        [one] => format!(
+            "{open}, 1 fix in progress: {} ({}).",
+            one.action, one.state.words
+        ),
         many => format!("{open}, {} fixes in progress.", many.len()),
     };
     let asked = [
-        (waiting > 0).then(|| format!("{} your approval.", words::count(waiting, "fix needs", "fixes need"))),
-        (look > 0).then(|| format!("{} checking by a person.", words::count(look, "result needs", "results need"))),
+        (waiting > 0).then(|| {
+            format!(
+                "{} your approval.",
+                words::count(waiting, "fix needs", "fixes need")
+            )
+        }),
+        (look > 0).then(|| {
+            format!(
+                "{} checking by a person.",
+                words::count(look, "result needs", "results need")
+            )
+        }),
         without_remedy(incidents),
     ];
     if asked.iter().any(Option::is_some) {
         tone = Tone::Asks;
-        text = format!("{text} {}", asked.into_iter().flatten().collect::<Vec<_>>().join(" "));
+        text = format!(
+            "{text} {}",
+            asked.into_iter().flatten().collect::<Vec<_>>().join(" ")
+        );
     } else {
         text.push_str(" Nothing needs your approval.");
     }
     if !safety.outage.is_empty() {
         // During an outage the summary may be wrong, so show it only if something needs a person.
-        text = if tone == Tone::Asks { format!("{} Last known: {text}", safety.outage) } else { safety.outage.clone() };
+        text = if tone == Tone::Asks {
+            format!("{} Last known: {text}", safety.outage)
+        } else {
+            safety.outage.clone()
+        };
         tone = Tone::Asks;
     }
     if let Some((cluster, breaker)) = breaker {
         tone = Tone::Asks;
-        text = format!("Picket has paused all actions in {cluster}: {}. Investigate, then run `picket cluster reset`. {text}", breaker.why);
+        text = format!(
+            "Picket has paused all actions in {cluster}: {}. Investigate, then run `picket \
+             cluster reset`. {text}",
+            breaker.why
+        );
     }
     if safety.stop.set {
         tone = Tone::Asks;
         let stop = &safety.stop;
         text = match stop.open_claims {
-            _ if !stop.stopping => format!("STOP is set: picket changes nothing until a person resumes. {text}"),
-            0 => format!("STOP is set: the fences of {} are not confirmed yet. {text}", stop.fences_missing.join(", ")),
+            _ if !stop.stopping => {
+                format!("STOP is set: picket changes nothing until a person resumes. {text}")
+            }
+            0 => format!(
+                "STOP is set: the fences of {} are not confirmed yet. {text}",
+                stop.fences_missing.join(", ")
+            ),
             n => {
-                format!("STOP is set: waiting for {} in flight. {text}", words::count(n as usize, "action", "actions"))
+                format!(
+                    "STOP is set: waiting for {} in flight. {text}",
+                    words::count(n as usize, "action", "actions")
+                )
             }
         };
     }
     if !violated.is_empty() {
         tone = Tone::Bad;
         text = format!(
-            "{} was violated: the responsible agent is back in Observe. Read the audit log before you resume. {text}",
+            "{} was violated: the responsible agent is back in Observe. Read the audit log before \
+             you resume. {text}",
             violated.join(", ")
         );
     }

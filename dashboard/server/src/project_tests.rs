@@ -4,14 +4,31 @@ use picket_core::invariants::Invariant;
 
 fn safety(violated: u64, stop: bool) -> Safety {
     Safety {
-        violations: vec![InvariantCount { id: "I4".into(), says: String::new(), count: violated }],
-        stop: Stop { set: stop, stopping: stop, open_claims: 1, ..Stop::default() },
+        violations: vec![InvariantCount {
+            id: "I4".into(),
+            says: String::new(),
+            count: violated,
+        }],
+        stop: Stop {
+            set: stop,
+            stopping: stop,
+            open_claims: 1,
+            ..Stop::default()
+        },
         ..Safety::default()
     }
 }
 
 fn acting(action: &str) -> Entry {
-    Entry { action: action.into(), state: State { words: "acting".into(), tone: Tone::Acting, ..State::default() }, ..Entry::default() }
+    Entry {
+        action: action.into(),
+        state: State {
+            words: "acting".into(),
+            tone: Tone::Acting,
+            ..State::default()
+        },
+        ..Entry::default()
+    }
 }
 
 #[test]
@@ -23,9 +40,22 @@ fn headline_without_incidents() {
 
 #[test]
 fn pending_approval_sets_tone() {
-    let waits = Entry { can: vec!["approve".into(), "deny".into()], paging: true, ..Entry::default() };
-    let line = headline(&safety(0, false), &[], &[acting("restart east/shop/cart"), waits], None);
-    assert_eq!(line.text, "No open incidents, 1 fix in progress: restart east/shop/cart (acting). 1 fix needs your approval.");
+    let waits = Entry {
+        can: vec!["approve".into(), "deny".into()],
+        paging: true,
+        ..Entry::default()
+    };
+    let line = headline(
+        &safety(0, false),
+        &[],
+        &[acting("restart east/shop/cart"), waits],
+        None,
+    );
+    assert_eq!(
+        line.text,
+        "No open incidents, 1 fix in progress: restart east/shop/cart (acting). 1 fix needs your \
+         approval."
+    );
     assert_eq!(line.tone, Tone::Asks);
 }
 
@@ -38,28 +68,66 @@ fn lists_unsolved_incidents_by_severity() {
         needs_person_since_ms: Some(1),
         ..Incident::default()
     };
-    let calm = Incident { open: true, ..Incident::default() };
-    let line = headline(&safety(0, false), &[calm.clone(), needing("payment-api", 1)], &[], None);
-    assert_eq!(line.text, "2 open incidents. 1 incident needs a person: payment-api.");
+    let calm = Incident {
+        open: true,
+        ..Incident::default()
+    };
+    let line = headline(
+        &safety(0, false),
+        &[calm.clone(), needing("payment-api", 1)],
+        &[],
+        None,
+    );
+    assert_eq!(
+        line.text,
+        "2 open incidents. 1 incident needs a person: payment-api."
+    );
     assert_eq!(line.tone, Tone::Asks);
-    let many = [needing("d", 4), needing("c", 3), needing("b", 2), needing("a", 1), calm];
+    let many = [
+        needing("d", 4),
+        needing("c", 3),
+        needing("b", 2),
+        needing("a", 1),
+        calm,
+    ];
     let line = headline(&safety(0, false), &many, &[], None);
-    assert_eq!(line.text, "5 open incidents. 4 incidents need a person: a, b, c, 1 more.");
+    assert_eq!(
+        line.text,
+        "5 open incidents. 4 incidents need a person: a, b, c, 1 more."
+    );
 }
 
 #[test]
 fn stop_and_violations_come_first() {
     let line = headline(&safety(2, true), &[], &[], None);
     assert!(line.text.starts_with("I4 was violated"), "{}", line.text);
-    assert!(line.text.contains("STOP is set: waiting for 1 action in flight."), "{}", line.text);
+    assert!(
+        line.text
+            .contains("STOP is set: waiting for 1 action in flight."),
+        "{}",
+        line.text
+    );
     assert_eq!(line.tone, Tone::Bad);
 }
 
 #[test]
 fn reports_open_breaker() {
-    let breaker = BreakerView { since: Timestamp(0), why: "5 acts within the hour ended badly".into() };
-    let line = headline(&safety(0, false), &[], &[], Some((&"east".into(), &breaker)));
-    assert!(line.text.starts_with("Picket has paused all actions in east: 5 acts"), "{}", line.text);
+    let breaker = BreakerView {
+        since: Timestamp(0),
+        why: "5 acts within the hour ended badly".into(),
+    };
+    let line = headline(
+        &safety(0, false),
+        &[],
+        &[],
+        Some((&"east".into(), &breaker)),
+    );
+    assert!(
+        line.text
+            .starts_with("Picket has paused all actions in east: 5 acts"),
+        "{}",
+        line.text
+    );
     assert_eq!(line.tone, Tone::Asks);
 }
 
@@ -68,25 +136,54 @@ fn a_settled_action_that_did_harm_needs_checking() {
     let mut harmful = acting("restart cart");
     (harmful.paging, harmful.state.over) = (true, true);
     let line = headline(&safety(0, false), &[], &[harmful], None);
-    assert!(line.text.contains("1 result needs checking by a person."), "{}", line.text);
+    assert!(
+        line.text.contains("1 result needs checking by a person."),
+        "{}",
+        line.text
+    );
 }
 
 #[test]
 fn reports_stopped_after_all_fences_are_confirmed() {
     let mut stopping = safety(0, true);
-    stopping.stop = Stop { set: true, stopping: true, fences_missing: vec!["east".into(), "west".into()], ..Stop::default() };
+    stopping.stop = Stop {
+        set: true,
+        stopping: true,
+        fences_missing: vec!["east".into(), "west".into()],
+        ..Stop::default()
+    };
     let line = headline(&stopping, &[], &[], None);
-    assert!(line.text.starts_with("STOP is set: the fences of east, west are not confirmed yet."), "{}", line.text);
-    stopping.stop = Stop { set: true, ..Stop::default() };
+    assert!(
+        line.text
+            .starts_with("STOP is set: the fences of east, west are not confirmed yet."),
+        "{}",
+        line.text
+    );
+    stopping.stop = Stop {
+        set: true,
+        ..Stop::default()
+    };
     let line = headline(&stopping, &[], &[], None);
-    assert!(line.text.starts_with("STOP is set: picket changes nothing until a person resumes."), "{}", line.text);
+    assert!(
+        line.text
+            .starts_with("STOP is set: picket changes nothing until a person resumes."),
+        "{}",
+        line.text
+    );
 }
 
 #[test]
 fn snapshot_before_first_response() {
-    let settings = ViewSettings { gate: GateRule::default(), person: "human:kim".into(), fresh_within_ms: 1 };
+    let settings = ViewSettings {
+        gate: GateRule::default(),
+        person: "human:kim".into(),
+        fresh_within_ms: 1,
+    };
     let snapshot = snapshot(&PolledState::default(), &settings, Timestamp(5));
     assert!(snapshot.clock.fault.contains("has not responded"));
     assert!(snapshot.safety.agents.is_empty());
-    assert_eq!((snapshot.clock.now_ms, snapshot.safety.violations.len()), (5, Invariant::ALL.len()));
+    assert_eq!(
+        (snapshot.clock.now_ms, snapshot.safety.violations.len()),
+        (5, Invariant::ALL.len())
+    );
 }

@@ -34,9 +34,18 @@ pub struct Shared<H> {
 }
 
 /// Builds the router.
-pub fn router<H: Coordinator + 'static>(buttons: Buttons<H>, hosts: Hosts, closing: watch::Receiver<bool>) -> Router {
+pub fn router<H: Coordinator + 'static>(
+    buttons: Buttons<H>,
+    hosts: Hosts,
+    closing: watch::Receiver<bool>,
+) -> Router {
     let feed = buttons.feed.clone();
-    let shared = Arc::new(Shared { buttons, feed, listeners: Arc::new(Semaphore::new(LISTENERS_MAX)), closing });
+    let shared = Arc::new(Shared {
+        buttons,
+        feed,
+        listeners: Arc::new(Semaphore::new(LISTENERS_MAX)),
+        closing,
+    });
     Router::new()
         .route("/api/snapshot", get(snapshot::<H>))
         .route("/api/events", get(events::<H>))
@@ -49,15 +58,23 @@ pub fn router<H: Coordinator + 'static>(buttons: Buttons<H>, hosts: Hosts, closi
         .layer(axum::middleware::from_fn_with_state(hosts, guard::guard))
 }
 
-async fn snapshot<H: Coordinator + 'static>(State(shared): State<Arc<Shared<H>>>) -> Json<Snapshot> {
+async fn snapshot<H: Coordinator + 'static>(
+    State(shared): State<Arc<Shared<H>>>,
+) -> Json<Snapshot> {
     Json(shared.feed.snapshot().as_ref().clone())
 }
 
-async fn stop<H: Coordinator + 'static>(State(shared): State<Arc<Shared<H>>>, Json(act): Json<CommandRequest>) -> CommandResponse {
+async fn stop<H: Coordinator + 'static>(
+    State(shared): State<Arc<Shared<H>>>,
+    Json(act): Json<CommandRequest>,
+) -> CommandResponse {
     shared.buttons.stop(act).await
 }
 
-async fn resume<H: Coordinator + 'static>(State(shared): State<Arc<Shared<H>>>, Json(act): Json<CommandRequest>) -> CommandResponse {
+async fn resume<H: Coordinator + 'static>(
+    State(shared): State<Arc<Shared<H>>>,
+    Json(act): Json<CommandRequest>,
+) -> CommandResponse {
     shared.buttons.resume(act).await
 }
 
@@ -69,14 +86,26 @@ async fn on_entry<H: Coordinator + 'static>(
     shared.buttons.on_entry(id, &verb, act).await
 }
 
-async fn events<H: Coordinator + 'static>(State(shared): State<Arc<Shared<H>>>, headers: HeaderMap) -> Response {
+async fn events<H: Coordinator + 'static>(
+    State(shared): State<Arc<Shared<H>>>,
+    headers: HeaderMap,
+) -> Response {
     let Ok(slot) = shared.listeners.clone().try_acquire_owned() else {
-        return (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "5")], "Too many dashboard pages are open. Close one.\n")
+        return (
+            StatusCode::SERVICE_UNAVAILABLE,
+            [("retry-after", "5")],
+            "Too many dashboard pages are open. Close one.\n",
+        )
             .into_response();
     };
-    let seen = headers.get("last-event-id").and_then(|id| id.to_str().ok()).and_then(|id| id.parse().ok());
+    let seen = headers
+        .get("last-event-id")
+        .and_then(|id| id.to_str().ok())
+        .and_then(|id| id.parse().ok());
     let stream = follow(shared.feed.clone(), seen, shared.closing.clone(), slot);
-    Sse::new(stream).keep_alive(KeepAlive::new().interval(Duration::from_secs(15))).into_response()
+    Sse::new(stream)
+        .keep_alive(KeepAlive::new().interval(Duration::from_secs(15)))
+        .into_response()
 }
 
 struct Follower {
@@ -96,7 +125,13 @@ fn follow(
     slot: OwnedSemaphorePermit,
 ) -> impl Stream<Item = Result<Event, Infallible>> {
     let changed = feed.watch();
-    let follower = Follower { feed, seen, changed, closing, _slot: slot };
+    let follower = Follower {
+        feed,
+        seen,
+        changed,
+        closing,
+        _slot: slot,
+    };
     stream::unfold(follower, |mut f| async move {
         loop {
             if *f.closing.borrow() {
@@ -107,13 +142,22 @@ fn follow(
                 Page::Whole(number, snapshot) => {
                     f.seen = Some(number);
                     let data = serde_json::to_string(snapshot.as_ref()).unwrap_or_default();
-                    vec![Ok(Event::default().retry(RETRY).event("snapshot").id(number.to_string()).data(data))]
+                    vec![Ok(Event::default()
+                        .retry(RETRY)
+                        .event("snapshot")
+                        .id(number.to_string())
+                        .data(data))]
                 }
                 Page::Changes(changes) => {
                     f.seen = changes.last().map(|(number, _)| *number).or(f.seen);
                     changes
                         .into_iter()
-                        .map(|(number, json)| Ok(Event::default().event("delta").id(number.to_string()).data(&*json)))
+                        .map(|(number, json)| {
+                            Ok(Event::default()
+                                .event("delta")
+                                .id(number.to_string())
+                                .data(&*json))
+                        })
                         .collect()
                 }
             };

@@ -63,9 +63,19 @@ pub const fn reversibility(kind: Reversibility) -> &'static str {
 pub fn abstention(why: &Abstention) -> String {
     match why {
         Abstention::UnknownCause => "nothing in the catalogue explains the evidence".to_owned(),
-        Abstention::LowConfidence { percent } => format!("confidence in the best candidate is only {percent} %"),
-        Abstention::Ambiguous { between: [one, other] } => format!("{} and {} are about equally likely", cause(*one), cause(*other)),
-        Abstention::Contradicted { why } | Abstention::SelfHealing { why } | Abstention::TooEarly { why } => why.clone(),
+        Abstention::LowConfidence { percent } => {
+            format!("confidence in the best candidate is only {percent} %")
+        }
+        Abstention::Ambiguous {
+            between: [one, other],
+        } => format!(
+            "{} and {} are about equally likely",
+            cause(*one),
+            cause(*other)
+        ),
+        Abstention::Contradicted { why }
+        | Abstention::SelfHealing { why }
+        | Abstention::TooEarly { why } => why.clone(),
         Abstention::Stale => "the evidence is too old".to_owned(),
         Abstention::AwaitingOpinion => "waiting for the models' opinions".to_owned(),
         Abstention::LeftToPerson => "it has no remedy for this".to_owned(),
@@ -163,14 +173,26 @@ pub fn state(of: EntryState, helped: Option<bool>) -> State {
         EntryState::Expired => ("expired", Tone::Quiet),
         EntryState::Cancelled => ("cancelled", Tone::Quiet),
     };
-    let id = serde_json::to_value(of).ok().and_then(|v| v.as_str().map(str::to_owned)).unwrap_or_default();
-    State { id, words: words.to_owned(), tone, over: of.is_terminal() }
+    let id = serde_json::to_value(of)
+        .ok()
+        .and_then(|v| v.as_str().map(str::to_owned))
+        .unwrap_or_default();
+    State {
+        id,
+        words: words.to_owned(),
+        tone,
+        over: of.is_terminal(),
+    }
 }
 
 /// Returns for example `3 incidents` or `1 incident`.
 #[must_use]
 pub fn count(n: usize, one: &str, many: &str) -> String {
-    if n == 1 { format!("1 {one}") } else { format!("{n} {many}") }
+    if n == 1 {
+        format!("1 {one}")
+    } else {
+        format!("{n} {many}")
+    }
 }
 
 #[cfg(test)]
@@ -194,9 +216,15 @@ mod tests {
 
     #[test]
     fn only_helpful_action_is_shown_as_success() {
-        let good: Vec<_> = [None, Some(false), Some(true)].map(|helped| state(EntryState::Settled, helped).tone == Tone::Good).into();
+        let good: Vec<_> = [None, Some(false), Some(true)]
+            .map(|helped| state(EntryState::Settled, helped).tone == Tone::Good)
+            .into();
         assert_eq!(good, [false, false, true]);
-        assert!(EntryState::ALL.into_iter().all(|of| state(of, None).tone != Tone::Good));
+        assert!(
+            EntryState::ALL
+                .into_iter()
+                .all(|of| state(of, None).tone != Tone::Good)
+        );
     }
 
     #[test]

@@ -18,7 +18,9 @@ const COMMAND_HEADERS: &str = "content-type: application/json\r\nx-picket: 1\r\n
 async fn open(running: &Running, request: &str, headers: &str, body: &str) -> TcpStream {
     let mut stream = TcpStream::connect(running.address).await.unwrap();
     let (host, length) = (running.address, body.len());
-    let text = format!("{request} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\ncontent-length: {length}\r\n{headers}\r\n{body}");
+    let text = format!(
+        "{request} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\ncontent-length: {length}\r\n{headers}\r\n{body}"
+    );
     stream.write_all(text.as_bytes()).await.unwrap();
     stream
 }
@@ -26,7 +28,11 @@ async fn open(running: &Running, request: &str, headers: &str, body: &str) -> Tc
 /// Sends a request and returns the status and the whole response.
 async fn ask(running: &Running, request: &str, headers: &str, body: &str) -> (u16, String) {
     let mut text = String::new();
-    open(running, request, headers, body).await.read_to_string(&mut text).await.unwrap();
+    open(running, request, headers, body)
+        .await
+        .read_to_string(&mut text)
+        .await
+        .unwrap();
     let status = text.split(' ').nth(1).unwrap().parse().unwrap();
     (status, text)
 }
@@ -42,15 +48,22 @@ struct Events(BufReader<TcpStream>);
 
 impl Events {
     async fn listen(running: &Running, last: Option<u64>) -> Self {
-        let resume = last.map(|id| format!("last-event-id: {id}\r\n")).unwrap_or_default();
-        Self(BufReader::new(open(running, "GET /api/events", &resume, "").await))
+        let resume = last
+            .map(|id| format!("last-event-id: {id}\r\n"))
+            .unwrap_or_default();
+        Self(BufReader::new(
+            open(running, "GET /api/events", &resume, "").await,
+        ))
     }
 
     async fn next(&mut self) -> (String, u64, String) {
         let (mut event, mut id, mut data) = (String::new(), 0, String::new());
         loop {
             let mut line = String::new();
-            tokio::time::timeout(Duration::from_secs(10), self.0.read_line(&mut line)).await.expect("an event").unwrap();
+            tokio::time::timeout(Duration::from_secs(10), self.0.read_line(&mut line))
+                .await
+                .expect("an event")
+                .unwrap();
             match line.trim_end().split_once(": ") {
                 Some(("event", value)) => value.clone_into(&mut event),
                 Some(("id", value)) => id = value.parse().unwrap(),
@@ -73,7 +86,9 @@ impl Events {
                 }
             }
         };
-        tokio::time::timeout(Duration::from_secs(20), search).await.expect("the change that was waited for")
+        tokio::time::timeout(Duration::from_secs(20), search)
+            .await
+            .expect("the change that was waited for")
     }
 }
 
@@ -83,24 +98,40 @@ async fn event_stream_resumes_without_gap() {
     let mut events = Events::listen(&running, None).await;
     let (event, first, data) = events.next().await;
     assert_eq!(event, "snapshot");
-    assert_eq!(serde_json::from_str::<Snapshot>(&data).unwrap().safety.violations.len(), 13);
+    assert_eq!(
+        serde_json::from_str::<Snapshot>(&data)
+            .unwrap()
+            .safety
+            .violations
+            .len(),
+        13
+    );
 
     samples::publish(&running.bus, &samples::detected("inc-1", "cart")).await;
-    let seen = events.until(|d| d.incidents.iter().any(|i| i.id == "inc-1")).await;
+    let seen = events
+        .until(|d| d.incidents.iter().any(|i| i.id == "inc-1"))
+        .await;
     assert!(seen > first);
     drop(events);
 
     samples::publish(&running.bus, &samples::detected("inc-2", "search")).await;
     let mut again = Events::listen(&running, Some(seen)).await;
     let (event, next, data) = again.next().await;
-    assert_eq!((event.as_str(), next), ("delta", seen + 1), "no change is missed or repeated");
+    assert_eq!(
+        (event.as_str(), next),
+        ("delta", seen + 1),
+        "no change is missed or repeated"
+    );
     let second = |d: &Delta| d.incidents.iter().any(|i| i.id == "inc-2");
     if !second(&serde_json::from_str(&data).unwrap()) {
         again.until(second).await;
     }
 
     let (event, _, _) = Events::listen(&running, Some(7)).await.next().await;
-    assert_eq!(event, "snapshot", "an event id from an earlier process gets a full snapshot");
+    assert_eq!(
+        event, "snapshot",
+        "an event id from an earlier process gets a full snapshot"
+    );
     running.end().await;
 }
 
@@ -108,29 +139,78 @@ async fn event_stream_resumes_without_gap() {
 async fn a_person_approves_exactly_what_was_shown() {
     let running = fake::start().await;
     let mut events = Events::listen(&running, None).await;
-    let record = samples::diagnosed(samples::detected("inc-1", "cart"), "cart runs out of memory.");
-    assert_eq!(events.next().await.0, "snapshot", "a change before the snapshot is part of it");
-    running.coordinator.put(samples::entry("act-1", &record, EntryState::AwaitingApproval, Severity::Two));
-    events.until(|d| d.entries.iter().any(|e| e.id == "act-1")).await;
+    let record = samples::diagnosed(
+        samples::detected("inc-1", "cart"),
+        "cart runs out of memory.",
+    );
+    assert_eq!(
+        events.next().await.0,
+        "snapshot",
+        "a change before the snapshot is part of it"
+    );
+    running.coordinator.put(samples::entry(
+        "act-1",
+        &record,
+        EntryState::AwaitingApproval,
+        Severity::Two,
+    ));
+    events
+        .until(|d| d.entries.iter().any(|e| e.id == "act-1"))
+        .await;
     let shown = snapshot(&running).await;
     let entry = &shown.entries[0];
     assert_eq!(entry.can, ["approve", "deny"]);
-    assert_eq!(entry.asked_because, "approval is required because severity is 2");
-    assert!(shown.headline.text.contains("1 fix needs your approval"), "{}", shown.headline.text);
+    assert_eq!(
+        entry.asked_because,
+        "approval is required because severity is 2"
+    );
+    assert!(
+        shown.headline.text.contains("1 fix needs your approval"),
+        "{}",
+        shown.headline.text
+    );
 
-    let body = |digest: &str| format!(r#"{{"request_id":"0123456789","digest":"{digest}","stop_epoch":0}}"#);
-    let (status, text) = ask(&running, "POST /api/entries/act-1/approve", COMMAND_HEADERS, &body("another")).await;
+    let body = |digest: &str| {
+        format!(r#"{{"request_id":"0123456789","digest":"{digest}","stop_epoch":0}}"#)
+    };
+    let (status, text) = ask(
+        &running,
+        "POST /api/entries/act-1/approve",
+        COMMAND_HEADERS,
+        &body("another"),
+    )
+    .await;
     assert_eq!(status, 409, "{text}");
     for _ in 0..2 {
-        let (status, text) = ask(&running, "POST /api/entries/act-1/approve", COMMAND_HEADERS, &body(&entry.digest)).await;
+        let (status, text) = ask(
+            &running,
+            "POST /api/entries/act-1/approve",
+            COMMAND_HEADERS,
+            &body(&entry.digest),
+        )
+        .await;
         assert_eq!(status, 200, "{text}");
     }
-    let (status, _) = ask(&running, "POST /api/entries/act-9/approve", COMMAND_HEADERS, &body(&entry.digest)).await;
+    let (status, _) = ask(
+        &running,
+        "POST /api/entries/act-9/approve",
+        COMMAND_HEADERS,
+        &body(&entry.digest),
+    )
+    .await;
     assert_eq!(status, 404);
     let commands = running.coordinator.commands();
-    assert_eq!(commands.len(), 1, "a retry is answered, not done again: {commands:?}");
-    assert!(matches!(&commands[0], Command::Approve { digest, stop_epoch: 0, .. } if digest.0 == entry.digest));
-    events.until(|d| d.entries.iter().any(|e| e.state.id == "approved")).await;
+    assert_eq!(
+        commands.len(),
+        1,
+        "a retry is answered, not done again: {commands:?}"
+    );
+    assert!(
+        matches!(&commands[0], Command::Approve { digest, stop_epoch: 0, .. } if digest.0 == entry.digest)
+    );
+    events
+        .until(|d| d.entries.iter().any(|e| e.state.id == "approved"))
+        .await;
     running.end().await;
 }
 
@@ -142,17 +222,43 @@ async fn headline_names_unsolved_incident() {
     let mut record = samples::abstained("inc-1", "payment-api");
     record.needs_person_since = Some(fake::now());
     samples::publish(&running.bus, &record).await;
-    events.until(|d| d.incidents.iter().any(|i| i.needs_person_since_ms.is_some())).await;
+    events
+        .until(|d| {
+            d.incidents
+                .iter()
+                .any(|i| i.needs_person_since_ms.is_some())
+        })
+        .await;
     let shown = snapshot(&running).await;
-    assert_eq!(shown.headline.text, "1 open incident. 1 incident needs a person: payment-api.");
-    assert_eq!((shown.headline.tone, shown.incidents[0].state.tone), (Tone::Asks, Tone::Asks));
+    assert_eq!(
+        shown.headline.text,
+        "1 open incident. 1 incident needs a person: payment-api."
+    );
+    assert_eq!(
+        (shown.headline.tone, shown.incidents[0].state.tone),
+        (Tone::Asks, Tone::Asks)
+    );
 
     // Once the incident's entry waits for an approval, only the entry asks the person.
-    running.coordinator.put(samples::entry("act-1", &record, EntryState::AwaitingApproval, Severity::Three));
+    running.coordinator.put(samples::entry(
+        "act-1",
+        &record,
+        EntryState::AwaitingApproval,
+        Severity::Three,
+    ));
     record.entry = Some("act-1".into());
     samples::publish(&running.bus, &record).await;
-    events.until(|d| d.incidents.iter().any(|i| i.needs_person_since_ms.is_none())).await;
-    assert_eq!(snapshot(&running).await.headline.text, "1 open incident. 1 fix needs your approval.");
+    events
+        .until(|d| {
+            d.incidents
+                .iter()
+                .any(|i| i.needs_person_since_ms.is_none())
+        })
+        .await;
+    assert_eq!(
+        snapshot(&running).await.headline.text,
+        "1 open incident. 1 fix needs your approval."
+    );
     running.end().await;
 }
 
@@ -161,7 +267,9 @@ async fn ineffective_action_is_not_a_success() {
     let running = fake::start().await;
     let mut record = samples::diagnosed(samples::detected("inc-1", "reports"), "reports is stuck.");
     let mut entry = samples::entry("act-1", &record, EntryState::Settled, Severity::Three);
-    entry.outcome = Some(Outcome::NoEffect { why: "p95 is still 2305 ms".into() });
+    entry.outcome = Some(Outcome::NoEffect {
+        why: "p95 is still 2305 ms".into(),
+    });
     running.coordinator.put(entry);
     record.entry = Some("act-1".into());
     let mut events = Events::listen(&running, None).await;
@@ -170,9 +278,20 @@ async fn ineffective_action_is_not_a_success() {
     events.until(|d| d.incidents.iter().any(|i| !i.open)).await;
     let shown = snapshot(&running).await;
     let (act, incident) = (&shown.entries[0], &shown.incidents[0]);
-    assert_eq!((act.state.words.as_str(), act.state.tone), ("no effect", Tone::Bad));
-    assert_eq!(incident.state.words, "resolved", "the incident ended without Picket's help");
-    assert!(incident.decision.starts_with("It did not help to ") && incident.decision.contains("2305 ms"), "{}", incident.decision);
+    assert_eq!(
+        (act.state.words.as_str(), act.state.tone),
+        ("no effect", Tone::Bad)
+    );
+    assert_eq!(
+        incident.state.words, "resolved",
+        "the incident ended without Picket's help"
+    );
+    assert!(
+        incident.decision.starts_with("It did not help to ")
+            && incident.decision.contains("2305 ms"),
+        "{}",
+        incident.decision
+    );
     running.end().await;
 }
 
@@ -180,22 +299,95 @@ async fn ineffective_action_is_not_a_success() {
 async fn accepts_stop_and_resume_and_rejects_bad_requests() {
     let running = fake::start().await;
     let id = r#"{"request_id":"stop-0123456"}"#;
-    assert_eq!(ask(&running, "POST /api/stop", "content-type: application/json\r\n", id).await.0, 403);
-    assert_eq!(ask(&running, "POST /api/stop", &format!("{COMMAND_HEADERS}origin: http://evil.example\r\n"), id).await.0, 403);
-    assert_eq!(ask(&running, "POST /api/stop", COMMAND_HEADERS, r#"{"request_id":"x"}"#).await.0, 400);
-    assert_eq!(ask(&running, "POST /api/stop", COMMAND_HEADERS, "not json").await.0, 400);
-    assert_eq!(ask(&running, "POST /api/stop", COMMAND_HEADERS, &format!(r#"{{"why":"{}"}}"#, "x".repeat(20_000))).await.0, 413);
+    assert_eq!(
+        ask(
+            &running,
+            "POST /api/stop",
+            "content-type: application/json\r\n",
+            id
+        )
+        .await
+        .0,
+        403
+    );
+    assert_eq!(
+        ask(
+            &running,
+            "POST /api/stop",
+            &format!("{COMMAND_HEADERS}origin: http://evil.example\r\n"),
+            id
+        )
+        .await
+        .0,
+        403
+    );
+    assert_eq!(
+        ask(
+            &running,
+            "POST /api/stop",
+            COMMAND_HEADERS,
+            r#"{"request_id":"x"}"#
+        )
+        .await
+        .0,
+        400
+    );
+    assert_eq!(
+        ask(&running, "POST /api/stop", COMMAND_HEADERS, "not json")
+            .await
+            .0,
+        400
+    );
+    assert_eq!(
+        ask(
+            &running,
+            "POST /api/stop",
+            COMMAND_HEADERS,
+            &format!(r#"{{"why":"{}"}}"#, "x".repeat(20_000))
+        )
+        .await
+        .0,
+        413
+    );
     assert!(running.coordinator.commands().is_empty());
 
     let mut events = Events::listen(&running, None).await;
     events.next().await;
-    assert_eq!(ask(&running, "POST /api/stop", COMMAND_HEADERS, id).await.0, 200);
-    events.until(|d| d.safety.as_ref().is_some_and(|s| s.stop.set && s.agents.iter().all(|a| a.phase == "observe"))).await;
-    assert!(snapshot(&running).await.headline.text.starts_with("STOP is set"));
+    assert_eq!(
+        ask(&running, "POST /api/stop", COMMAND_HEADERS, id).await.0,
+        200
+    );
+    events
+        .until(|d| {
+            d.safety
+                .as_ref()
+                .is_some_and(|s| s.stop.set && s.agents.iter().all(|a| a.phase == "observe"))
+        })
+        .await;
+    assert!(
+        snapshot(&running)
+            .await
+            .headline
+            .text
+            .starts_with("STOP is set")
+    );
     let resume = |shown| format!(r#"{{"request_id":"resume-01234{shown}","stop_epoch":{shown}}}"#);
-    assert_eq!(ask(&running, "POST /api/resume", COMMAND_HEADERS, &resume(0)).await.0, 409, "the page is older than this STOP");
-    assert_eq!(ask(&running, "POST /api/resume", COMMAND_HEADERS, &resume(1)).await.0, 200);
-    events.until(|d| d.safety.as_ref().is_some_and(|s| !s.stop.set)).await;
+    assert_eq!(
+        ask(&running, "POST /api/resume", COMMAND_HEADERS, &resume(0))
+            .await
+            .0,
+        409,
+        "the page is older than this STOP"
+    );
+    assert_eq!(
+        ask(&running, "POST /api/resume", COMMAND_HEADERS, &resume(1))
+            .await
+            .0,
+        200
+    );
+    events
+        .until(|d| d.safety.as_ref().is_some_and(|s| !s.stop.set))
+        .await;
     running.end().await;
 }
 
@@ -205,16 +397,34 @@ async fn survives_unreadable_record_and_reports_outage() {
     let running = fake::start().await;
     let mut events = Events::listen(&running, None).await;
     events.next().await;
-    running.bus.put("incident.inc-bad", b"{]".to_vec()).await.unwrap();
+    running
+        .bus
+        .put("incident.inc-bad", b"{]".to_vec())
+        .await
+        .unwrap();
     samples::publish(&running.bus, &samples::detected("inc-1", "cart")).await;
-    events.until(|d| d.incidents.iter().any(|i| i.id == "inc-1")).await;
+    events
+        .until(|d| d.incidents.iter().any(|i| i.id == "inc-1"))
+        .await;
     assert_eq!(snapshot(&running).await.incidents.len(), 1);
 
     running.coordinator.set_down(true);
-    events.until(|d| d.clock.as_ref().is_some_and(|c| c.fault.contains("no leader"))).await;
-    assert_eq!(snapshot(&running).await.safety.agents.len(), 3, "the last figures stay");
+    events
+        .until(|d| {
+            d.clock
+                .as_ref()
+                .is_some_and(|c| c.fault.contains("no leader"))
+        })
+        .await;
+    assert_eq!(
+        snapshot(&running).await.safety.agents.len(),
+        3,
+        "the last figures stay"
+    );
     running.coordinator.set_down(false);
-    events.until(|d| d.clock.as_ref().is_some_and(|c| c.fault.is_empty())).await;
+    events
+        .until(|d| d.clock.as_ref().is_some_and(|c| c.fault.is_empty()))
+        .await;
     running.end().await;
 }
 
@@ -225,22 +435,59 @@ async fn headline_reports_outage_and_clock_advances() {
     events.next().await;
     samples::freshen(&running.bus).await;
     let calm = "No open incidents. Nothing needs your approval.";
-    events.until(|d| d.headline.as_ref().is_some_and(|h| h.text == calm)).await;
+    events
+        .until(|d| d.headline.as_ref().is_some_and(|h| h.text == calm))
+        .await;
 
     running.coordinator.set_down(true);
-    events.until(|d| d.headline.as_ref().is_some_and(|h| h.text.starts_with("The coordinator has not answered for"))).await;
+    events
+        .until(|d| {
+            d.headline
+                .as_ref()
+                .is_some_and(|h| h.text.starts_with("The coordinator has not answered for"))
+        })
+        .await;
     let old = snapshot(&running).await;
-    assert!(!old.headline.text.contains("Nothing needs your approval"), "{}", old.headline.text);
-    assert!(old.freshness.clusters.len() == 2 && old.freshness.clusters.iter().all(|c| c.unknown), "{:?}", old.freshness);
+    assert!(
+        !old.headline.text.contains("Nothing needs your approval"),
+        "{}",
+        old.headline.text
+    );
+    assert!(
+        old.freshness.clusters.len() == 2 && old.freshness.clusters.iter().all(|c| c.unknown),
+        "{:?}",
+        old.freshness
+    );
     // The coordinator's clock stands still, but the page's clock goes on.
-    events.until(|d| d.clock.as_ref().is_some_and(|c| c.now_ms > old.clock.now_ms)).await;
+    events
+        .until(|d| {
+            d.clock
+                .as_ref()
+                .is_some_and(|c| c.now_ms > old.clock.now_ms)
+        })
+        .await;
 
     running.coordinator.set_down(false);
-    events.until(|d| d.headline.as_ref().is_some_and(|h| h.text == calm)).await;
-    assert!(snapshot(&running).await.freshness.clusters.iter().all(|c| !c.unknown));
+    events
+        .until(|d| d.headline.as_ref().is_some_and(|h| h.text == calm))
+        .await;
+    assert!(
+        snapshot(&running)
+            .await
+            .freshness
+            .clusters
+            .iter()
+            .all(|c| !c.unknown)
+    );
 
     running.bus.set_down(true);
-    events.until(|d| d.headline.as_ref().is_some_and(|h| h.text.starts_with("The bus has not answered for"))).await;
+    events
+        .until(|d| {
+            d.headline
+                .as_ref()
+                .is_some_and(|h| h.text.starts_with("The bus has not answered for"))
+        })
+        .await;
     running.end().await;
 }
 
@@ -250,7 +497,10 @@ async fn every_answer_carries_the_content_policy() {
     for path in ["/", "/api/snapshot", "/nothing"] {
         let (_, text) = ask(&running, &format!("GET {path}"), "", "").await;
         assert!(
-            text.to_lowercase().contains("content-security-policy: default-src 'none'; script-src 'self' 'wasm-unsafe-eval';"),
+            text.to_lowercase().contains(
+                "content-security-policy: default-src 'none'; script-src 'self' \
+                 'wasm-unsafe-eval';"
+            ),
             "{text}"
         );
         assert!(!text.contains("unsafe-inline"));
@@ -260,7 +510,13 @@ async fn every_answer_carries_the_content_policy() {
 
 #[tokio::test]
 async fn refuses_non_loopback_address() {
-    let config = picket_dashboard_server::DashboardConfig { listen: ([0, 0, 0, 0], 0).into(), ..Default::default() };
-    let refused = picket_dashboard_server::Dashboard::bind(config).await.err().expect("refused");
+    let config = picket_dashboard_server::DashboardConfig {
+        listen: ([0, 0, 0, 0], 0).into(),
+        ..Default::default()
+    };
+    let refused = picket_dashboard_server::Dashboard::bind(config)
+        .await
+        .err()
+        .expect("refused");
     assert!(refused.to_string().contains("127.0.0.1"), "{refused}");
 }

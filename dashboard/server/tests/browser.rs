@@ -16,7 +16,9 @@ async fn an_incident_appears_and_settles_and_stop_holds() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let folder = tempfile::tempdir().unwrap();
     // Set PICKET_PICTURES to a folder to keep the screenshots.
-    let out = std::env::var_os("PICKET_PICTURES").map_or_else(|| folder.path().to_path_buf(), Into::into).join("dashboard.png");
+    let out = std::env::var_os("PICKET_PICTURES")
+        .map_or_else(|| folder.path().to_path_buf(), Into::into)
+        .join("dashboard.png");
     let running = fake::start().await;
     let (bus, coordinator) = (running.bus.clone(), running.coordinator.clone());
 
@@ -24,13 +26,22 @@ async fn an_incident_appears_and_settles_and_stop_holds() {
         let mut beat = tokio::time::interval(Duration::from_millis(300));
         let asked = samples::diagnosed(
             samples::detected("inc-2", "payments"),
-            "payments loses pods to memory 40 s after each deploy window opens; I propose a higher limit; you are asked because severity is 2.",
+            "payments loses pods to memory 40 s after each deploy window opens; I propose a \
+             higher limit; you are asked because severity is 2.",
         );
         samples::publish(&bus, &samples::abstained("inc-1", "search")).await;
-        let mut waiting = samples::entry("act-2", &asked, EntryState::AwaitingApproval, Severity::Two);
+        let mut waiting =
+            samples::entry("act-2", &asked, EntryState::AwaitingApproval, Severity::Two);
         waiting.history[0].1 = EntryState::AwaitingApproval;
         coordinator.put(waiting);
-        samples::publish(&bus, &picket_core::incident_record::IncidentRecord { entry: Some("act-2".into()), ..asked }).await;
+        samples::publish(
+            &bus,
+            &picket_core::incident_record::IncidentRecord {
+                entry: Some("act-2".into()),
+                ..asked
+            },
+        )
+        .await;
         // In each round, one incident goes through all its states.
         for round in 3.. {
             let (incident, act) = (format!("inc-{round}"), format!("act-{round}"));
@@ -42,12 +53,22 @@ async fn an_incident_appears_and_settles_and_stop_holds() {
             }
             let mut known = samples::diagnosed(
                 seen,
-                "cart lost three pods to memory in 40 s because its limit is too low for its load; I propose to raise the limit to 768 MiB.",
+                "cart lost three pods to memory in 40 s because its limit is too low for its \
+                 load; I propose to raise the limit to 768 MiB.",
             );
-            coordinator.put(samples::entry(&act, &known, EntryState::Permitted, Severity::Three));
+            coordinator.put(samples::entry(
+                &act,
+                &known,
+                EntryState::Permitted,
+                Severity::Three,
+            ));
             known.entry = Some(act.as_str().into());
             samples::publish(&bus, &known).await;
-            for state in [EntryState::Claimed, EntryState::Observing, EntryState::Settled] {
+            for state in [
+                EntryState::Claimed,
+                EntryState::Observing,
+                EntryState::Settled,
+            ] {
                 for _ in 0..3 {
                     samples::freshen(&bus).await;
                     beat.tick().await;
@@ -74,10 +95,19 @@ async fn an_incident_appears_and_settles_and_stop_holds() {
         .expect("the browser took longer than four minutes")
         .expect("node must be installed");
     scene.abort();
-    let said = format!("{}{}", String::from_utf8_lossy(&watched.stdout), String::from_utf8_lossy(&watched.stderr));
+    let said = format!(
+        "{}{}",
+        String::from_utf8_lossy(&watched.stdout),
+        String::from_utf8_lossy(&watched.stderr)
+    );
     assert!(watched.status.success(), "{said}");
     assert!(out.exists(), "{said}");
-    let stops = running.coordinator.commands().into_iter().filter(|c| matches!(c, picket_core::coordination::Command::Stop { .. })).count();
+    let stops = running
+        .coordinator
+        .commands()
+        .into_iter()
+        .filter(|c| matches!(c, picket_core::coordination::Command::Stop { .. }))
+        .count();
     assert_eq!(stops, 1, "one press, one STOP");
     running.end().await;
 }

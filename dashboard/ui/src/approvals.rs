@@ -38,7 +38,9 @@ pub fn Approvals() -> impl IntoView {
 
 /// Shows an incident that only a person can solve.
 fn unsolved(of: &Incident) -> impl IntoView + use<> {
-    let since = of.needs_person_since_ms.map(|at| format!("needs a person since {}", format::time(at)));
+    let since = of
+        .needs_person_since_ms
+        .map(|at| format!("needs a person since {}", format::time(at)));
     view! {
         <article class="card" data-needs-person=of.id.clone()>
             <p class="line"><Severity grade=of.severity /><b>{format::short_service(&of.service)}</b><span class="small quiet">{format::place(&of.service)}</span></p>
@@ -53,7 +55,14 @@ fn unsolved(of: &Incident) -> impl IntoView + use<> {
 fn Card(entry: Entry) -> impl IntoView {
     let store = store();
     let deadline = entry.deadline_ms;
-    let left = move || deadline.map(|at| format!("expires in {}", format::span(at - store.clock.with(|c| c.now_ms))));
+    let left = move || {
+        deadline.map(|at| {
+            format!(
+                "expires in {}",
+                format::span(at - store.clock.with(|c| c.now_ms))
+            )
+        })
+    };
     view! {
         <article class="card" data-entry=entry.id.clone()>
             <p class="line"><Severity grade=entry.severity /><b>{entry.action.clone()}</b></p>

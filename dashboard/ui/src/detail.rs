@@ -13,7 +13,11 @@ pub fn Detail() -> impl IntoView {
     let store = store();
     let id = Memo::new(move |_| store.selected());
     let incident = Memo::new(move |_| id.get().and_then(|id| store.incidents.get(&id)));
-    let entry = Memo::new(move |_| incident.with(|i| i.as_ref().and_then(|i| i.entry.clone())).and_then(|id| store.entries.get(&id)));
+    let entry = Memo::new(move |_| {
+        incident
+            .with(|i| i.as_ref().and_then(|i| i.entry.clone()))
+            .and_then(|id| store.entries.get(&id))
+    });
     view! {
         <section class="panel detail" aria-label="Selected incident">
             <div class="scroll">
@@ -28,8 +32,13 @@ pub fn Detail() -> impl IntoView {
 
 fn empty(id: Option<String>) -> String {
     match id {
-        Some(id) => format!("The dashboard no longer lists {id}. To read its history in the audit log, run: picket incident {id}."),
-        None => "Select an incident to see its summary, evidence, other possible causes and safety checks.".to_owned(),
+        Some(id) => format!(
+            "The dashboard no longer lists {id}. To read its history in the audit log, run: \
+             picket incident {id}."
+        ),
+        None => "Select an incident to see its summary, evidence, other possible causes and \
+                 safety checks."
+            .to_owned(),
     }
 }
 
@@ -66,7 +75,9 @@ pub fn EntryButtons(entry: Entry) -> impl IntoView {
     let entry = StoredValue::new(entry);
     let press = move |verb| {
         let epoch = store.safety.with_untracked(|s| s.stop.epoch);
-        store.ask.set(Some(entry.with_value(|entry| Confirmation::about(verb, entry, epoch))));
+        store.ask.set(Some(
+            entry.with_value(|entry| Confirmation::about(verb, entry, epoch)),
+        ));
     };
     let can = move |verb: &str| entry.with_value(|e| e.can.iter().any(|can| can == verb));
     let any = entry.with_value(|e| !e.can.is_empty());
@@ -85,12 +96,20 @@ pub fn EntryButtons(entry: Entry) -> impl IntoView {
 #[component]
 fn DiagnosisDetail(diagnosis: Diagnosis) -> impl IntoView {
     let verdict = match (&diagnosis.cause, &diagnosis.abstained) {
-        (Some(cause), _) => format!("{cause} in {}, {} confidence", diagnosis.service, format::percent(diagnosis.confidence)),
+        (Some(cause), _) => format!(
+            "{cause} in {}, {} confidence",
+            diagnosis.service,
+            format::percent(diagnosis.confidence)
+        ),
         (None, Some(why)) => format!("Picket abstains: {why}"),
         (None, None) => "Picket abstains".to_owned(),
     };
     let documents = diagnosis.documents.join(", ");
-    let cost = if diagnosis.cost_usd > 0.0 { format!(", {:.3} USD", diagnosis.cost_usd) } else { String::new() };
+    let cost = if diagnosis.cost_usd > 0.0 {
+        format!(", {:.3} USD", diagnosis.cost_usd)
+    } else {
+        String::new()
+    };
     view! {
         <h3>"Diagnosis"</h3>
         <p>{verdict}{diagnosis.action.clone().map(|action| format!("; remedy: {action}"))}"."</p>

@@ -53,20 +53,26 @@ impl Verb {
     const fn explanation(self) -> &'static str {
         match self {
             Self::Stop => {
-                "All waiting and permitted actions are cancelled, all agents go to Observe, and nothing new is permitted or claimed until a person \
-                 resumes. Actions that are already claimed will finish. Earlier approvals become invalid."
+                "All waiting and permitted actions are cancelled, all agents go to Observe, and \
+                 nothing new is permitted or claimed until a person resumes. Actions that are \
+                 already claimed will finish. Earlier approvals become invalid."
             }
             Self::Resume => {
-                "This ends the current STOP, but not one that is set later. Permits may be issued again. Agents stay in Observe until each is promoted or granted its \
-                 phase again."
+                "This ends the current STOP, but not one that is set later. Permits may be issued \
+                 again. Agents stay in Observe until each is promoted or granted its phase again."
             }
             Self::Approve => {
-                "The agent checks its evidence again. If it is still valid and all limits are met, Picket runs this action once:"
+                "The agent checks its evidence again. If it is still valid and all limits are met, \
+                 Picket runs this action once:"
             }
             Self::Deny => {
-                "Picket will not run this action, and no agent will propose this kind of action for this service again during the incident. Another fix may be proposed:"
+                "Picket will not run this action, and no agent will propose this kind of action \
+                 for this service again during the incident. Another fix may be proposed:"
             }
-            Self::Undo => "Picket restores the previous value of each field, unless the field has changed since:",
+            Self::Undo => {
+                "Picket restores the previous value of each field, unless the field has changed \
+                 since:"
+            }
         }
     }
 }
@@ -83,12 +89,20 @@ pub struct Confirmation {
 impl Confirmation {
     /// Creates a question about the whole system (STOP or resume).
     pub fn all(verb: Verb, stop_epoch: u64) -> Self {
-        Self { verb, entry: None, stop_epoch, request_id: send::request_id() }
+        Self {
+            verb,
+            entry: None,
+            stop_epoch,
+            request_id: send::request_id(),
+        }
     }
 
     /// Creates a question about one entry.
     pub fn about(verb: Verb, entry: &Entry, stop_epoch: u64) -> Self {
-        Self { entry: Some(entry.clone()), ..Self::all(verb, stop_epoch) }
+        Self {
+            entry: Some(entry.clone()),
+            ..Self::all(verb, stop_epoch)
+        }
     }
 
     fn path(&self) -> String {
@@ -130,7 +144,11 @@ fn ConfirmationForm(ask: Confirmation) -> impl IntoView {
     let asked = StoredValue::new(ask.clone());
     let send = move || {
         let (path, act) = asked.with_value(|ask| {
-            let digest = ask.entry.as_ref().map(|e| e.digest.clone()).unwrap_or_default();
+            let digest = ask
+                .entry
+                .as_ref()
+                .map(|e| e.digest.clone())
+                .unwrap_or_default();
             let act = CommandRequest {
                 request_id: ask.request_id.clone(),
                 digest,
@@ -182,7 +200,13 @@ fn ActionSummary(entry: Entry, stop_epoch: u64) -> impl IntoView {
 
 /// Sends the command. A repeated press sends the same request id, so the command
 /// is carried out only once.
-fn press(store: Store, path: String, act: CommandRequest, sending: RwSignal<bool>, failed: RwSignal<String>) {
+fn press(
+    store: Store,
+    path: String,
+    act: CommandRequest,
+    sending: RwSignal<bool>,
+    failed: RwSignal<String>,
+) {
     if sending.get_untracked() {
         return;
     }

@@ -10,7 +10,12 @@ fn date(ms: i64) -> Date {
 /// Returns for example `14:03:22`.
 pub fn time(ms: i64) -> String {
     let d = date(ms);
-    format!("{:02}:{:02}:{:02}", d.get_hours(), d.get_minutes(), d.get_seconds())
+    format!(
+        "{:02}:{:02}:{:02}",
+        d.get_hours(),
+        d.get_minutes(),
+        d.get_seconds()
+    )
 }
 
 /// Returns the time with date and time zone, for tooltips.
@@ -36,7 +41,11 @@ pub fn percent(share: f64) -> String {
 
 /// Returns for example `+2.1` or `−0.8`, with a true minus sign, which is as wide as the plus.
 pub fn signed(value: f64) -> String {
-    if value < 0.0 { format!("−{:.1}", -value) } else { format!("+{value:.1}") }
+    if value < 0.0 {
+        format!("−{:.1}", -value)
+    } else {
+        format!("+{value:.1}")
+    }
 }
 
 /// Formats a value with about three significant digits: `0.0213`, `412`, `1.50 M`. The unit is
@@ -61,7 +70,10 @@ pub fn short_service(service: &str) -> String {
 
 /// Returns `east/shop` for `east/shop/cart`.
 pub fn place(service: &str) -> String {
-    service.rsplit_once('/').map(|(place, _)| place.to_owned()).unwrap_or_default()
+    service
+        .rsplit_once('/')
+        .map(|(place, _)| place.to_owned())
+        .unwrap_or_default()
 }
 
 /// Returns the first twelve digits, which are enough to tell two actions apart. The

@@ -19,7 +19,8 @@ pub fn Gates() -> impl IntoView {
 fn card(agent: &Agent) -> impl IntoView + use<> {
     let gate = &agent.gate;
     let counts = format!(
-        "{} of {} episodes correct ({} required); {} without a diagnosis, coverage {} ({} required).",
+        "{} of {} episodes correct ({} required); {} without a diagnosis, coverage {} ({} \
+         required).",
         gate.correct,
         gate.episodes,
         gate.episodes_min,
@@ -33,7 +34,12 @@ fn card(agent: &Agent) -> impl IntoView + use<> {
         format!("Still missing: {}.", gate.missing.join("; "))
     };
     let accuracy = match gate.accuracy {
-        Some(share) => format!("accuracy {} ({} to {})", format::percent(share), format::percent(gate.low), format::percent(gate.high)),
+        Some(share) => format!(
+            "accuracy {} ({} to {})",
+            format::percent(share),
+            format::percent(gate.low),
+            format::percent(gate.high)
+        ),
         None => "accuracy unknown: no episode was adjudicated yet".to_owned(),
     };
     view! {
@@ -58,8 +64,14 @@ const SIDE: f64 = 16.0;
 /// Draws the accuracy's confidence interval as a band, the estimate as a tick and
 /// the threshold as a line.
 fn accuracy_chart(gate: &Gate) -> impl IntoView + use<> {
-    let left = if gate.low >= 0.5 && gate.episodes > 0 { 0.5 } else { 0.0 };
-    let x = move |share: f64| SIDE + (share.clamp(left, 1.0) - left) / (1.0 - left) * (WIDTH - 2.0 * SIDE);
+    let left = if gate.low >= 0.5 && gate.episodes > 0 {
+        0.5
+    } else {
+        0.0
+    };
+    let x = move |share: f64| {
+        SIDE + (share.clamp(left, 1.0) - left) / (1.0 - left) * (WIDTH - 2.0 * SIDE)
+    };
     let (low, high, threshold) = (x(gate.low), x(gate.high), x(gate.threshold));
     let estimate = gate.accuracy.map(|share| {
         let at = x(share);
@@ -67,8 +79,16 @@ fn accuracy_chart(gate: &Gate) -> impl IntoView + use<> {
     });
     let says = format!("threshold {}", format::percent(gate.threshold));
     let label = says.clone();
-    let anchor = if threshold > WIDTH / 2.0 { "end" } else { "start" };
-    let beside = if threshold > WIDTH / 2.0 { threshold - 4.0 } else { threshold + 4.0 };
+    let anchor = if threshold > WIDTH / 2.0 {
+        "end"
+    } else {
+        "start"
+    };
+    let beside = if threshold > WIDTH / 2.0 {
+        threshold - 4.0
+    } else {
+        threshold + 4.0
+    };
     view! {
         <svg class="gate-picture" width=WIDTH height="56" role="img" aria-label=says>
             <rect x=low y="20" width=(high - low).max(1.0) height="12" class=if gate.episodes == 0 { "band unknown" } else { "band" } />

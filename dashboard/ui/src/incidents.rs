@@ -10,7 +10,10 @@ use leptos::prelude::*;
 pub fn Incidents() -> impl IntoView {
     let store = store();
     let list = store.incidents;
-    let open = move || list.items.with(|items| items.values().filter(|i| i.open).count());
+    let open = move || {
+        list.items
+            .with(|items| items.values().filter(|i| i.open).count())
+    };
     let pill = move || {
         let fresh = list.unlisted_count();
         (fresh > 0).then(|| {

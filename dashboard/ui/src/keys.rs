@@ -12,7 +12,11 @@ use web_sys::{HtmlElement, KeyboardEvent};
 pub fn listen(store: Store) {
     let after_g = StoredValue::new(false);
     let handle = window_event_listener(keydown, move |event| {
-        if event.ctrl_key() || event.meta_key() || event.alt_key() || store.ask.with_untracked(Option::is_some) {
+        if event.ctrl_key()
+            || event.meta_key()
+            || event.alt_key()
+            || store.ask.with_untracked(Option::is_some)
+        {
             return;
         }
         if is_typing(&event) {
@@ -54,12 +58,15 @@ fn tag(event: &KeyboardEvent) -> Option<HtmlElement> {
 }
 
 fn is_typing(event: &KeyboardEvent) -> bool {
-    tag(event).is_some_and(|element| matches!(element.tag_name().as_str(), "INPUT" | "TEXTAREA" | "SELECT"))
+    tag(event).is_some_and(|element| {
+        matches!(element.tag_name().as_str(), "INPUT" | "TEXTAREA" | "SELECT")
+    })
 }
 
 /// On a button or a link, Enter keeps its usual meaning.
 fn on_control(event: &KeyboardEvent) -> bool {
-    tag(event).is_some_and(|element| matches!(element.tag_name().as_str(), "BUTTON" | "A" | "SUMMARY"))
+    tag(event)
+        .is_some_and(|element| matches!(element.tag_name().as_str(), "BUTTON" | "A" | "SUMMARY"))
 }
 
 fn leave_field(event: &KeyboardEvent) {
@@ -69,7 +76,10 @@ fn leave_field(event: &KeyboardEvent) {
 }
 
 fn focus(id: &str) {
-    if let Some(element) = document().get_element_by_id(id).and_then(|e| e.dyn_into::<HtmlElement>().ok()) {
+    if let Some(element) = document()
+        .get_element_by_id(id)
+        .and_then(|e| e.dyn_into::<HtmlElement>().ok())
+    {
         _ = element.focus();
     }
 }
@@ -81,7 +91,10 @@ fn step(store: Store, by: isize) {
     }
     // The person is now using the list, so its rows must not move.
     store.incidents.frozen.set(true);
-    let now = store.cursor.get_untracked().and_then(|id| ids.iter().position(|other| *other == id));
+    let now = store
+        .cursor
+        .get_untracked()
+        .and_then(|id| ids.iter().position(|other| *other == id));
     let next = match now {
         None => 0,
         Some(now) => now.saturating_add_signed(by).min(ids.len() - 1),
@@ -97,8 +110,15 @@ fn step(store: Store, by: isize) {
 fn answer(store: Store, verb: Verb) {
     let waiting = untrack(|| store.waiting());
     let here = untrack(|| store.selected());
-    let entry = waiting.iter().find(|e| Some(&e.incident) == here.as_ref()).or_else(|| waiting.first());
+    let entry = waiting
+        .iter()
+        .find(|e| Some(&e.incident) == here.as_ref())
+        .or_else(|| waiting.first());
     if let Some(entry) = entry {
-        store.ask.set(Some(Confirmation::about(verb, entry, store.safety.with_untracked(|s| s.stop.epoch))));
+        store.ask.set(Some(Confirmation::about(
+            verb,
+            entry,
+            store.safety.with_untracked(|s| s.stop.epoch),
+        )));
     }
 }

@@ -13,7 +13,10 @@ use leptos::prelude::*;
 pub fn Ledger() -> impl IntoView {
     let store = store();
     let list = store.entries;
-    let in_flight = move || list.items.with(|items| items.values().filter(|e| !e.state.over).count());
+    let in_flight = move || {
+        list.items
+            .with(|items| items.values().filter(|e| !e.state.over).count())
+    };
     let pill = move || {
         let fresh = list.unlisted_count();
         (fresh > 0).then(|| {
@@ -68,10 +71,24 @@ fn Rows(id: String) -> impl IntoView {
 }
 
 fn cells(of: &Entry, open: bool) -> impl IntoView + use<> {
-    let tokens = of.tokens.iter().map(|(_, token)| token.to_string()).collect::<Vec<_>>().join(", ");
-    let history = of.history.iter().map(|(_, state)| state.id.replace('_', " ")).collect::<Vec<_>>().join(" → ");
+    let tokens = of
+        .tokens
+        .iter()
+        .map(|(_, token)| token.to_string())
+        .collect::<Vec<_>>()
+        .join(", ");
+    let history = of
+        .history
+        .iter()
+        .map(|(_, state)| state.id.replace('_', " "))
+        .collect::<Vec<_>>()
+        .join(" → ");
     let made = of.history.first().map(|(at, _)| *at).unwrap_or_default();
-    let address = if open { "#/ledger".to_owned() } else { route::entry(&of.id) };
+    let address = if open {
+        "#/ledger".to_owned()
+    } else {
+        route::entry(&of.id)
+    };
     view! {
         <td class="num nowrap"><a href=address aria-expanded=open.to_string()>{of.id.clone()}</a>" "<span class="small quiet">{format::time(made)}</span></td>
         <td class="nowrap"><Mark state=of.state.clone() />{of.paging.then(|| view! { <span class="small asks">" paging"</span> })}</td>
@@ -99,11 +116,26 @@ fn details(of: Entry) -> impl IntoView {
         ("Undo of", of.parent.clone().unwrap_or_default()),
         ("Undone by", of.child.clone().unwrap_or_default()),
         ("Approved by", of.approved_by.clone().unwrap_or_default()),
-        ("Tokens", of.tokens.iter().map(|(scope, token)| format!("{scope} {token}")).collect::<Vec<_>>().join(", ")),
-        ("Actuator epoch", of.actuator_epoch.map(|e| e.to_string()).unwrap_or_default()),
+        (
+            "Tokens",
+            of.tokens
+                .iter()
+                .map(|(scope, token)| format!("{scope} {token}"))
+                .collect::<Vec<_>>()
+                .join(", "),
+        ),
+        (
+            "Actuator epoch",
+            of.actuator_epoch.map(|e| e.to_string()).unwrap_or_default(),
+        ),
         ("Report", of.report.clone()),
         ("Outcome", of.outcome.clone()),
-        ("Saving", of.saving_usd.map(|usd| format!("{usd:.2} USD a month")).unwrap_or_default()),
+        (
+            "Saving",
+            of.saving_usd
+                .map(|usd| format!("{usd:.2} USD a month"))
+                .unwrap_or_default(),
+        ),
     ];
     view! {
         <div class="inside">

@@ -26,7 +26,9 @@ pub fn listen(store: Store) {
     // time of the last event.
     set_interval(
         move || {
-            if store.link.get_untracked() == Link::Live && Date::now() - last_event_at.get_value() > QUIET_MAX_MS {
+            if store.link.get_untracked() == Link::Live
+                && Date::now() - last_event_at.get_value() > QUIET_MAX_MS
+            {
                 store.link.set(Link::Lost);
             }
         },
@@ -79,7 +81,8 @@ fn read<T: serde::de::DeserializeOwned>(event: &MessageEvent) -> Option<T> {
         Ok(value) => Some(value),
         Err(error) => {
             leptos::logging::error!(
-                "cannot parse the server's event: {error}. Reload the page: server and page may be from different builds"
+                "cannot parse the server's event: {error}. Reload the page: server and page may \
+                 be from different builds"
             );
             None
         }

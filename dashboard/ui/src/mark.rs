@@ -1,4 +1,5 @@
-//! Shows states and severities. Each has a symbol or number and a label, so it is readable without colour.
+//! Shows states and severities. Each has a symbol or number and a label, so it is readable without
+//! colour.
 
 use crate::wire::{State, Tone};
 use leptos::prelude::*;

@@ -26,7 +26,8 @@ pub fn Page() -> impl IntoView {
     on_cleanup(move || moved.remove());
     Effect::new(move |_| {
         if let Route::Section(id) = store.route.get()
-            && let Some(element) = document().get_element_by_id(if id.is_empty() { "top" } else { &id })
+            && let Some(element) =
+                document().get_element_by_id(if id.is_empty() { "top" } else { &id })
         {
             element.scroll_into_view();
         }
@@ -61,14 +62,23 @@ fn HeadlineLine() -> impl IntoView {
     // Without a connection the last headline may be wrong, so the page says since
     // when it is disconnected.
     let headline = Memo::new(move |_| match store.link.get() {
-        Link::Connecting => Headline { text: "Connecting to the dashboard's server.".to_owned(), tone: Tone::Quiet },
+        Link::Connecting => Headline {
+            text: "Connecting to the dashboard's server.".to_owned(),
+            tone: Tone::Quiet,
+        },
         Link::Lost => {
             let at = format::time(store.clock.with(|c| c.now_ms));
-            Headline { text: format!("Disconnected. Showing data from {at}; reconnecting…"), tone: Tone::Asks }
+            Headline {
+                text: format!("Disconnected. Showing data from {at}; reconnecting…"),
+                tone: Tone::Asks,
+            }
         }
         Link::Live => store.headline.get(),
     });
-    let fault = move || Some(store.clock.with(|c| c.fault.clone())).filter(|fault| store.link.get() == Link::Live && !fault.is_empty());
+    let fault = move || {
+        Some(store.clock.with(|c| c.fault.clone()))
+            .filter(|fault| store.link.get() == Link::Live && !fault.is_empty())
+    };
     view! {
         <div class="headline">
             <h1 aria-live="polite" class=move || mark::class(headline.with(|h| h.tone))>{move || headline.with(|h| h.text.clone())}</h1>

@@ -20,8 +20,15 @@ fn state_label(part: &Part, now_ms: i64) -> String {
 
 /// Returns the tooltip: the last success, what does not happen meanwhile, and the last error.
 fn tooltip(part: &Part) -> String {
-    let since = part.since_ms.map(|at| format!("Last success at {}. ", format::time(at))).unwrap_or_default();
-    let error = if part.error.is_empty() { String::new() } else { format!(" Last error: {}.", part.error) };
+    let since = part
+        .since_ms
+        .map(|at| format!("Last success at {}. ", format::time(at)))
+        .unwrap_or_default();
+    let error = if part.error.is_empty() {
+        String::new()
+    } else {
+        format!(" Last error: {}.", part.error)
+    };
     format!("{since}Until it works again, {}.{error}", part.missing)
 }
 
@@ -82,7 +89,9 @@ pub fn Parts() -> impl IntoView {
 
 fn row(part: &Part, now_ms: i64) -> impl IntoView + use<> {
     let shape = if part.is_trouble { "◆ " } else { "" };
-    let error = part.error_at_ms.map(|at| format!("{}: {}", format::time(at), part.error));
+    let error = part
+        .error_at_ms
+        .map(|at| format!("{}: {}", format::time(at), part.error));
     view! {
         <tr class:asks=part.is_trouble>
             <td class="nowrap">{part.title.clone()}</td>

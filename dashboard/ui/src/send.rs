@@ -10,9 +10,14 @@ use web_sys::{Headers, RequestInit, Response};
 /// however often it is sent.
 pub fn request_id() -> String {
     let mut bytes = [0u8; 16];
-    let drawn = window().crypto().ok().and_then(|crypto| crypto.get_random_values_with_u8_array(&mut bytes).ok());
+    let drawn = window()
+        .crypto()
+        .ok()
+        .and_then(|crypto| crypto.get_random_values_with_u8_array(&mut bytes).ok());
     if drawn.is_none() {
-        bytes.iter_mut().for_each(|byte| *byte = (js_sys::Math::random() * 256.0) as u8);
+        bytes
+            .iter_mut()
+            .for_each(|byte| *byte = (js_sys::Math::random() * 256.0) as u8);
     }
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -22,7 +27,9 @@ pub async fn post(path: &str, act: &CommandRequest) -> Result<(), String> {
     match try_post(path, act).await {
         Ok(answer) if answer.done => Ok(()),
         Ok(answer) => Err(answer.message),
-        Err(_) => Err("The dashboard's server did not answer. Press again: it is done once.".to_owned()),
+        Err(_) => {
+            Err("The dashboard's server did not answer. Press again: it is done once.".to_owned())
+        }
     }
 }
 
@@ -33,10 +40,20 @@ async fn try_post(path: &str, act: &CommandRequest) -> Result<CommandResult, JsV
     let init = RequestInit::new();
     init.set_method("POST");
     init.set_headers(&headers);
-    init.set_body(&JsValue::from_str(&serde_json::to_string(act).map_err(|error| JsValue::from_str(&error.to_string()))?));
-    let response: Response = JsFuture::from(window().fetch_with_str_and_init(path, &init)).await?.dyn_into()?;
-    let text = JsFuture::from(response.text()?).await?.as_string().unwrap_or_default();
+    init.set_body(&JsValue::from_str(
+        &serde_json::to_string(act).map_err(|error| JsValue::from_str(&error.to_string()))?,
+    ));
+    let response: Response = JsFuture::from(window().fetch_with_str_and_init(path, &init))
+        .await?
+        .dyn_into()?;
+    let text = JsFuture::from(response.text()?)
+        .await?
+        .as_string()
+        .unwrap_or_default();
     // If the server rejects a request before it reaches the coordinator, it answers with
     // plain text instead of JSON.
-    Ok(serde_json::from_str(&text).unwrap_or(CommandResult { done: false, message: text }))
+    Ok(serde_json::from_str(&text).unwrap_or(CommandResult {
+        done: false,
+        message: text,
+    }))
 }

@@ -1,11 +1,14 @@
 //! Holds the page's data and the order of the lists.
 //!
-//! Items are updated at once. A list is not re-sorted while the user interacts with it, so that no row moves away from under the pointer.
+//! Items are updated at once. A list is not re-sorted while the user interacts with it, so that no
+//! row moves away from under the pointer.
 
 use crate::dialog::Confirmation;
 use crate::route::Route;
 use crate::wire::Clock;
-use crate::wire::{Delta, Entry, Freshness, Headline, Incident, Lease, Safety, Snapshot, Unattributed};
+use crate::wire::{
+    Delta, Entry, Freshness, Headline, Incident, Lease, Safety, Snapshot, Unattributed,
+};
 use leptos::prelude::*;
 use std::collections::HashMap;
 
@@ -40,7 +43,11 @@ impl<T: Send + Sync + 'static> Copy for List<T> {}
 
 impl<T: Clone + Send + Sync + 'static> List<T> {
     fn new() -> Self {
-        Self { items: RwSignal::default(), order: RwSignal::default(), frozen: RwSignal::new(false) }
+        Self {
+            items: RwSignal::default(),
+            order: RwSignal::default(),
+            frozen: RwSignal::new(false),
+        }
     }
 
     /// Returns one item and subscribes to its changes.
@@ -50,7 +57,10 @@ impl<T: Clone + Send + Sync + 'static> List<T> {
 
     /// Returns the number of items that are not shown yet.
     pub fn unlisted_count(&self) -> usize {
-        self.items.with(|items| self.order.with(|order| items.keys().filter(|id| !order.contains(id)).count()))
+        self.items.with(|items| {
+            self.order
+                .with(|order| items.keys().filter(|id| !order.contains(id)).count())
+        })
     }
 
     fn change(&self, changed: Vec<T>, gone: &[String], id: impl Fn(&T) -> String) {
@@ -64,13 +74,19 @@ impl<T: Clone + Send + Sync + 'static> List<T> {
             }
         });
         if !gone.is_empty() {
-            self.order.update(|order| order.retain(|id| !gone.contains(id)));
+            self.order
+                .update(|order| order.retain(|id| !gone.contains(id)));
         }
     }
 
     /// Shows all items, sorted by `key`.
     pub fn arrange<K: Ord>(&self, key: impl Fn(&T) -> K) {
-        let mut ids: Vec<(K, String)> = self.items.with_untracked(|items| items.iter().map(|(id, item)| (key(item), id.clone())).collect());
+        let mut ids: Vec<(K, String)> = self.items.with_untracked(|items| {
+            items
+                .iter()
+                .map(|(id, item)| (key(item), id.clone()))
+                .collect()
+        });
         ids.sort();
         let order: Vec<String> = ids.into_iter().map(|(_, id)| id).collect();
         if self.order.with_untracked(|now| *now != order) {
@@ -87,12 +103,18 @@ impl<T: Clone + Send + Sync + 'static> List<T> {
 
 /// Sorts unfinished incidents first, then by time, newest first.
 pub fn incident_rank(incident: &Incident) -> (bool, std::cmp::Reverse<i64>) {
-    (incident.state.over, std::cmp::Reverse(incident.opened_at_ms))
+    (
+        incident.state.over,
+        std::cmp::Reverse(incident.opened_at_ms),
+    )
 }
 
 /// Sorts unfinished entries first, then by time, newest first.
 pub fn entry_rank(entry: &Entry) -> (bool, std::cmp::Reverse<i64>) {
-    (entry.state.over, std::cmp::Reverse(entry.history.first().map_or(0, |(at, _)| *at)))
+    (
+        entry.state.over,
+        std::cmp::Reverse(entry.history.first().map_or(0, |(at, _)| *at)),
+    )
 }
 
 /// The page's data and the state of its controls.
@@ -143,8 +165,16 @@ impl Store {
     pub fn replace(&self, whole: Snapshot) {
         let kept: Vec<String> = whole.incidents.iter().map(|i| i.id.clone()).collect();
         let kept_entries: Vec<String> = whole.entries.iter().map(|e| e.id.clone()).collect();
-        let gone = self.incidents.items.with_untracked(|i| i.keys().filter(|id| !kept.contains(id)).cloned().collect());
-        let entries_gone = self.entries.items.with_untracked(|e| e.keys().filter(|id| !kept_entries.contains(id)).cloned().collect());
+        let gone = self
+            .incidents
+            .items
+            .with_untracked(|i| i.keys().filter(|id| !kept.contains(id)).cloned().collect());
+        let entries_gone = self.entries.items.with_untracked(|e| {
+            e.keys()
+                .filter(|id| !kept_entries.contains(id))
+                .cloned()
+                .collect()
+        });
         self.apply(Delta {
             clock: Some(whole.clock),
             headline: Some(whole.headline),
@@ -179,8 +209,10 @@ impl Store {
         if let Some(leases) = delta.leases {
             self.leases.set(leases);
         }
-        self.incidents.change(delta.incidents, &delta.incidents_gone, |i| i.id.clone());
-        self.entries.change(delta.entries, &delta.entries_gone, |e| e.id.clone());
+        self.incidents
+            .change(delta.incidents, &delta.incidents_gone, |i| i.id.clone());
+        self.entries
+            .change(delta.entries, &delta.entries_gone, |e| e.id.clone());
         self.incidents.arrange_if_free(incident_rank);
         self.entries.arrange_if_free(entry_rank);
     }
@@ -194,9 +226,14 @@ impl Store {
         }
         self.incidents.items.with(|items| {
             let fits = |i: &Incident| {
-                [&i.id, &i.service, &i.sentence, &i.state.words, &i.agent].iter().any(|text| text.to_lowercase().contains(&filter))
+                [&i.id, &i.service, &i.sentence, &i.state.words, &i.agent]
+                    .iter()
+                    .any(|text| text.to_lowercase().contains(&filter))
             };
-            order.into_iter().filter(|id| items.get(id).is_some_and(fits)).collect()
+            order
+                .into_iter()
+                .filter(|id| items.get(id).is_some_and(fits))
+                .collect()
         })
     }
 
@@ -212,8 +249,13 @@ impl Store {
 
     /// Returns the entries that wait for an approval, oldest first.
     pub fn waiting(&self) -> Vec<Entry> {
-        let mut waiting: Vec<Entry> =
-            self.entries.items.with(|items| items.values().filter(|e| e.can.iter().any(|can| can == "approve")).cloned().collect());
+        let mut waiting: Vec<Entry> = self.entries.items.with(|items| {
+            items
+                .values()
+                .filter(|e| e.can.iter().any(|can| can == "approve"))
+                .cloned()
+                .collect()
+        });
         waiting.sort_by_key(|e| (e.history.first().map_or(0, |(at, _)| *at), e.id.clone()));
         waiting
     }
@@ -221,8 +263,13 @@ impl Store {
     /// Returns the incidents that picket cannot solve, most severe first,
     /// then longest waiting first.
     pub fn unsolved_incidents(&self) -> Vec<Incident> {
-        let mut needing: Vec<Incident> =
-            self.incidents.items.with(|items| items.values().filter(|i| i.needs_person_since_ms.is_some()).cloned().collect());
+        let mut needing: Vec<Incident> = self.incidents.items.with(|items| {
+            items
+                .values()
+                .filter(|i| i.needs_person_since_ms.is_some())
+                .cloned()
+                .collect()
+        });
         needing.sort_by_key(|i| (i.severity, i.needs_person_since_ms, i.id.clone()));
         needing
     }

@@ -41,11 +41,29 @@ pub fn Strip() -> impl IntoView {
 #[component]
 fn Violations() -> impl IntoView {
     let store = store();
-    let broken = move || store.safety.with(|s| s.violations.iter().filter(|v| v.count > 0).cloned().collect::<Vec<InvariantCount>>());
+    let broken = move || {
+        store.safety.with(|s| {
+            s.violations
+                .iter()
+                .filter(|v| v.count > 0)
+                .cloned()
+                .collect::<Vec<InvariantCount>>()
+        })
+    };
     let total = move || broken().iter().map(|v| v.count).sum::<u64>().to_string();
     let whose = move || {
-        let agents = store.safety.with(|s| s.agents.iter().filter(|a| a.gate.violations > 0).map(|a| a.title.clone()).collect::<Vec<_>>());
-        if agents.is_empty() { String::new() } else { format!(" · {}", agents.join(", ")) }
+        let agents = store.safety.with(|s| {
+            s.agents
+                .iter()
+                .filter(|a| a.gate.violations > 0)
+                .map(|a| a.title.clone())
+                .collect::<Vec<_>>()
+        });
+        if agents.is_empty() {
+            String::new()
+        } else {
+            format!(" · {}", agents.join(", "))
+        }
     };
     view! {
         <a class="violations" href="#/invariants" title="Violations of the invariants I1 to I13. Any value above 0 is a serious fault" data-violations=total>
@@ -64,8 +82,18 @@ fn Violations() -> impl IntoView {
 
 /// Shows an agent's three phases with the current one highlighted.
 fn segments(agent: &Agent) -> impl IntoView + use<> {
-    let how = if agent.by_fiat { "granted for the demonstration" } else { "earned" };
-    let title = format!("{} is in {} since {} ({how}): {}", agent.title, agent.phase, format::time(agent.since_ms), agent.because);
+    let how = if agent.by_fiat {
+        "granted for the demonstration"
+    } else {
+        "earned"
+    };
+    let title = format!(
+        "{} is in {} since {} ({how}): {}",
+        agent.title,
+        agent.phase,
+        format::time(agent.since_ms),
+        agent.because
+    );
     let segment = |name: &'static str, words: &'static str, present: &str| {
         let on = name == present;
         view! { <span class="segment" class:on=on aria-current=on.then_some("true")>{words}</span> }
@@ -82,7 +110,12 @@ fn segments(agent: &Agent) -> impl IntoView + use<> {
     }
 }
 
-fn freshness(of: &ClusterFreshness, now_ms: i64, within_ms: i64, is_connected: bool) -> impl IntoView + use<> {
+fn freshness(
+    of: &ClusterFreshness,
+    now_ms: i64,
+    within_ms: i64,
+    is_connected: bool,
+) -> impl IntoView + use<> {
     let age = |at: Option<i64>| at.map(|at| now_ms - at);
     let telemetry = age(of.telemetry_at_ms);
     let unknown = of.unknown || !is_connected;
@@ -93,9 +126,15 @@ fn freshness(of: &ClusterFreshness, now_ms: i64, within_ms: i64, is_connected: b
         Some(age) if late => format!("late by {}", format::span(age)),
         Some(_) => "fresh".to_owned(),
     };
-    let facts = age(of.facts_at_ms)
-        .map_or_else(|| "no facts from its observer".to_owned(), |age| format!("its observer's facts are {} old", format::span(age)));
-    let title = format!("{}: newest signal {} ago, {facts}", of.cluster, telemetry.map_or_else(|| "never".to_owned(), format::span));
+    let facts = age(of.facts_at_ms).map_or_else(
+        || "no facts from its observer".to_owned(),
+        |age| format!("its observer's facts are {} old", format::span(age)),
+    );
+    let title = format!(
+        "{}: newest signal {} ago, {facts}",
+        of.cluster,
+        telemetry.map_or_else(|| "never".to_owned(), format::span)
+    );
     view! {
         <span class="cluster" class:asks=late title=title data-late=late.to_string()>
             <span aria-hidden="true">{if unknown { "?" } else if late { "◆" } else { "●" }}</span>" "{of.cluster.clone()}" "<span class="small">{words}</span>
@@ -109,12 +148,22 @@ fn StopButton() -> impl IntoView {
     let set = Memo::new(move |_| store.safety.with(|s| s.stop.set));
     let says = move || {
         store.safety.with(|s| {
-            let by = if s.stop.by.is_empty() { String::new() } else { format!(" by {}", s.stop.by) };
+            let by = if s.stop.by.is_empty() {
+                String::new()
+            } else {
+                format!(" by {}", s.stop.by)
+            };
             match (s.stop.set, s.stop.stopping, s.stop.open_claims) {
                 (false, _, _) => String::new(),
                 (true, false, _) => format!("stopped{by}"),
-                (true, true, 0) => format!("stopping{by}: fences of {} not confirmed", s.stop.fences_missing.join(", ")),
-                (true, true, n) => format!("stopping{by}: waiting for {n} {} in flight", if n == 1 { "action" } else { "actions" }),
+                (true, true, 0) => format!(
+                    "stopping{by}: fences of {} not confirmed",
+                    s.stop.fences_missing.join(", ")
+                ),
+                (true, true, n) => format!(
+                    "stopping{by}: waiting for {n} {} in flight",
+                    if n == 1 { "action" } else { "actions" }
+                ),
             }
         })
     };

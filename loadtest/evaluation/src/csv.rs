@@ -18,26 +18,53 @@ pub(crate) struct Table {
 impl Table {
     /// Reads a file. Every row must have as many cells as the first.
     pub fn read(path: &Path) -> Result<Self, DatasetError> {
-        let text = picket_files::read_text(path).map_err(|error| DatasetError::Io { path: path.to_owned(), error })?;
+        let text = picket_files::read_text(path).map_err(|error| DatasetError::Io {
+            path: path.to_owned(),
+            error,
+        })?;
         Self::parse(path, &text)
     }
 
     fn parse(path: &Path, text: &str) -> Result<Self, DatasetError> {
-        let malformed = |TableError { line, why }| DatasetError::Malformed { path: path.to_owned(), line, why };
+        let malformed = |TableError { line, why }| DatasetError::Malformed {
+            path: path.to_owned(),
+            line,
+            why,
+        };
         let mut cells = Cells::parse(text).map_err(malformed)?;
-        let (lines, rows) = std::mem::take(&mut cells.rows).into_iter().map(|row| (row.line, row.cells)).unzip();
-        let table = Self { path: path.to_owned(), rows, lines, cells };
+        let (lines, rows) = std::mem::take(&mut cells.rows)
+            .into_iter()
+            .map(|row| (row.line, row.cells))
+            .unzip();
+        let table = Self {
+            path: path.to_owned(),
+            rows,
+            lines,
+            cells,
+        };
         let width = table.rows.first().map_or(0, Vec::len);
         match table.rows.iter().position(|row| row.len() != width) {
-            Some(row) => Err(table.error_at(row, &format!("{} cells where the first line has {width}", table.rows[row].len()))),
-            None if width < 2 => Err(table.error_at(0, "not a table: fewer than two cells in the first line")),
+            Some(row) => Err(table.error_at(
+                row,
+                &format!(
+                    "{} cells where the first line has {width}",
+                    table.rows[row].len()
+                ),
+            )),
+            None if width < 2 => {
+                Err(table.error_at(0, "not a table: fewer than two cells in the first line"))
+            }
             None => Ok(table),
         }
     }
 
     /// Returns an error about a row; rows are counted from 0.
     pub fn error_at(&self, row: usize, why: &str) -> DatasetError {
-        DatasetError::Malformed { path: self.path.clone(), line: self.lines.get(row).copied().unwrap_or(1), why: why.to_owned() }
+        DatasetError::Malformed {
+            path: self.path.clone(),
+            line: self.lines.get(row).copied().unwrap_or(1),
+            why: why.to_owned(),
+        }
     }
 
     /// Reads a number. An empty cell, `NaN` or infinity gives NaN.
@@ -46,13 +73,19 @@ impl Table {
         if cell.is_empty() || cell.eq_ignore_ascii_case("nan") {
             return Ok(f64::NAN);
         }
-        let value = self.cells.number(cell).map_err(|why| self.error_at(row, &format!("column {}: {why}", column + 1)))?;
+        let value = self
+            .cells
+            .number(cell)
+            .map_err(|why| self.error_at(row, &format!("column {}: {why}", column + 1)))?;
         Ok(if value.is_finite() { value } else { f64::NAN })
     }
 
     /// Returns the index of the column with this name, in any letter case.
     pub fn column(&self, name: &str) -> Option<usize> {
-        self.rows.first()?.iter().position(|cell| cell.trim().eq_ignore_ascii_case(name))
+        self.rows
+            .first()?
+            .iter()
+            .position(|cell| cell.trim().eq_ignore_ascii_case(name))
     }
 }
 
@@ -66,15 +99,31 @@ mod tests {
         let table = Table::parse(at, "a,b\r\n1,\"x, \"\"y\"\"\"\n,NaN\n").unwrap();
         assert_eq!(table.rows[1], ["1", "x, \"y\""]);
         assert!(table.number(2, 0).unwrap().is_nan() && table.number(2, 1).unwrap().is_nan());
-        assert!(matches!(table.number(1, 1), Err(DatasetError::Malformed { line: 2, .. })));
+        assert!(matches!(
+            table.number(1, 1),
+            Err(DatasetError::Malformed { line: 2, .. })
+        ));
         assert_eq!((table.column("b"), table.column("c")), (Some(1), None));
-        assert!(matches!(Table::parse(at, "a,b\n1,2\n3\n"), Err(DatasetError::Malformed { line: 3, .. })));
-        assert!(matches!(Table::parse(at, ""), Err(DatasetError::Malformed { line: 1, .. })));
+        assert!(matches!(
+            Table::parse(at, "a,b\n1,2\n3\n"),
+            Err(DatasetError::Malformed { line: 3, .. })
+        ));
+        assert!(matches!(
+            Table::parse(at, ""),
+            Err(DatasetError::Malformed { line: 1, .. })
+        ));
     }
 
     #[test]
     fn parses_spreadsheet_export() {
         let table = Table::parse(Path::new("x.csv"), "A;B\r\n\"1\";2,5\r\n").unwrap();
-        assert_eq!((table.column("b"), table.number(1, 0).unwrap(), table.number(1, 1).unwrap()), (Some(1), 1.0, 2.5));
+        assert_eq!(
+            (
+                table.column("b"),
+                table.number(1, 0).unwrap(),
+                table.number(1, 1).unwrap()
+            ),
+            (Some(1), 1.0, 2.5)
+        );
     }
 }

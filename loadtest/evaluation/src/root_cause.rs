@@ -76,15 +76,28 @@ fn share(placed: &[&CaseResult], within: impl Fn(&CaseResult) -> bool) -> f64 {
 fn part(placed: &[&CaseResult], (windows, named): (usize, usize)) -> PartScore {
     let top = |k: usize| share(placed, |p| p.position.is_some_and(|at| at <= k));
     let specificity = (windows > 0).then(|| 1.0 - named as f64 / windows as f64);
-    PartScore { cases: placed.len(), top1: top(1), top3: top(3), top5: top(5), specificity }
+    PartScore {
+        cases: placed.len(),
+        top1: top(1),
+        top3: top(3),
+        top5: top(5),
+        specificity,
+    }
 }
 
 impl RootCauseReport {
     pub(crate) fn new(placed: Vec<CaseResult>, normal: &NormalWindows) -> Self {
         let all: Vec<_> = placed.iter().collect();
-        let total = normal.values().fold((0, 0), |sum, (windows, named)| (sum.0 + windows, sum.1 + named));
+        let total = normal.values().fold((0, 0), |sum, (windows, named)| {
+            (sum.0 + windows, sum.1 + named)
+        });
         let whole = part(&all, total);
-        let names: std::collections::BTreeSet<_> = placed.iter().map(|p| &p.part).chain(normal.keys()).cloned().collect();
+        let names: std::collections::BTreeSet<_> = placed
+            .iter()
+            .map(|p| &p.part)
+            .chain(normal.keys())
+            .cloned()
+            .collect();
         let parts = names.into_iter().map(|name| {
             let its: Vec<_> = placed.iter().filter(|p| p.part == name).collect();
             let score = part(&its, normal.get(&name).copied().unwrap_or_default());
@@ -107,7 +120,11 @@ impl RootCauseReport {
 }
 
 /// Returns the rank of a node, counting only nodes for which `may_be` returns true.
-pub(crate) fn position(ranking: &Ranking, truth: &str, may_be: impl Fn(&str) -> bool) -> Option<usize> {
+pub(crate) fn position(
+    ranking: &Ranking,
+    truth: &str,
+    may_be: impl Fn(&str) -> bool,
+) -> Option<usize> {
     let mut suspects = ranking.suspects.iter().filter(|s| may_be(&s.node));
     suspects.position(|s| s.node == truth).map(|at| at + 1)
 }
@@ -118,17 +135,34 @@ const ROUNDING: f64 = 1e-9;
 /// Returns the rank of the true cause by the largest z-score of each node's series: |mean
 /// in the incident - normal mean| / normal standard deviation. Published methods are
 /// compared with this baseline.
-pub(crate) fn by_largest_z(normal: &Period, window: &Period, before: usize, truth: &str) -> Option<usize> {
+pub(crate) fn by_largest_z(
+    normal: &Period,
+    window: &Period,
+    before: usize,
+    truth: &str,
+) -> Option<usize> {
     let mut largest: BTreeMap<&str, f64> = BTreeMap::new();
     for (usual, shown) in normal.series.iter().zip(&window.series) {
-        let usable = usual.readings.iter().enumerate().filter(|(row, v)| v.is_finite() && normal.are_usable(*row..row + 1));
+        let usable = usual
+            .readings
+            .iter()
+            .enumerate()
+            .filter(|(row, v)| v.is_finite() && normal.are_usable(*row..row + 1));
         let usual: Vec<_> = usable.map(|(_, v)| *v).collect();
-        let during: Vec<_> = shown.readings.iter().skip(before).copied().filter(|v| v.is_finite()).collect();
+        let during: Vec<_> = shown
+            .readings
+            .iter()
+            .skip(before)
+            .copied()
+            .filter(|v| v.is_finite())
+            .collect();
         if usual.len() < 2 || during.is_empty() {
             continue;
         }
         let mean = usual.iter().sum::<f64>() / usual.len() as f64;
-        let deviation = (usual.iter().map(|v| (v - mean).powi(2)).sum::<f64>() / (usual.len() - 1) as f64).sqrt();
+        let deviation = (usual.iter().map(|v| (v - mean).powi(2)).sum::<f64>()
+            / (usual.len() - 1) as f64)
+            .sqrt();
         let z = (during.iter().sum::<f64>() / during.len() as f64 - mean).abs() / deviation;
         // Skip constant series, whose standard deviation is only rounding.
         if deviation > mean.abs() * ROUNDING {

@@ -1,4 +1,5 @@
-//! Adjudicates simulated runs: compares diagnoses with the ground truth, and promotes agents that qualify.
+//! Adjudicates simulated runs: compares diagnoses with the ground truth, and promotes agents that
+//! qualify.
 
 use picket_core::coordination::{Answer, Command};
 use picket_core::diagnosis::{Diagnosis, Verdict};
@@ -16,7 +17,8 @@ use std::fmt;
 
 /// Event time between the start of an incident and its judgement.
 const JUDGE_AFTER_MS: i64 = 60_000;
-/// Minimum number of days in Assist before promotion to Autonomous. Real operators would also wait after the first approval.
+/// Minimum number of days in Assist before promotion to Autonomous. Real operators would also wait
+/// after the first approval.
 const ASSIST_DAYS_MIN: i64 = 7;
 
 /// One period in which an incident was open. If it opens again after it was judged, it is judged
@@ -68,9 +70,19 @@ pub struct PhaseChange {
 
 impl fmt::Display for PhaseReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (agent, phase, correct, episodes, low) = (self.agent, self.phase, self.correct, self.episodes, self.accuracy_low);
+        let (agent, phase, correct, episodes, low) = (
+            self.agent,
+            self.phase,
+            self.correct,
+            self.episodes,
+            self.accuracy_low,
+        );
         let coverage = self.coverage * 100.0;
-        write!(f, "  {agent} is in {phase}: {correct} of {episodes} episodes right (at least {low:.3}), a cause named in {coverage:.0} %")?;
+        write!(
+            f,
+            "  {agent} is in {phase}: {correct} of {episodes} episodes right (at least {low:.3}), \
+             a cause named in {coverage:.0} %"
+        )?;
         for step in &self.steps {
             write!(f, "; {} after {:.0} s", step.to, step.at_s)?;
         }
@@ -94,7 +106,8 @@ pub struct Adjudicator<C> {
 }
 
 impl<C> Adjudicator<C> {
-    /// Creates an adjudicator. `operator` is a coordinator client with a human identity. If `day_ms` is set, it is the length of a day, and agents are promoted when they qualify.
+    /// Creates an adjudicator. `operator` is a coordinator client with a human identity. If
+    /// `day_ms` is set, it is the length of a day, and agents are promoted when they qualify.
     pub const fn new(operator: C, day_ms: Option<i64>) -> Self {
         Self {
             operator,
@@ -107,7 +120,8 @@ impl<C> Adjudicator<C> {
         }
     }
 
-    /// Sets the age at which an incident is judged, and how long after the end of its fault a diagnosis still counts.
+    /// Sets the age at which an incident is judged, and how long after the end of its fault a
+    /// diagnosis still counts.
     #[must_use]
     pub const fn with_delays(mut self, after_ms: i64, grace_ms: i64) -> Self {
         (self.after_ms, self.grace_ms) = (after_ms, grace_ms);
@@ -123,21 +137,34 @@ impl<C> Adjudicator<C> {
     pub fn observe(&mut self, record: &IncidentRecord) {
         let incident = &record.incident;
         let is_open = incident.status == IncidentStatus::Open;
-        let opening = self.openings.entry(incident.id.clone()).or_insert_with(|| OpenPeriod {
-            number: 1,
-            agent: incident.agent,
-            service: incident.service.clone(),
-            at: incident.opened_at,
-            scored: None,
-            is_open,
-            is_judged: false,
-        });
+        let opening = self
+            .openings
+            .entry(incident.id.clone())
+            .or_insert_with(|| OpenPeriod {
+                number: 1,
+                agent: incident.agent,
+                service: incident.service.clone(),
+                at: incident.opened_at,
+                scored: None,
+                is_open,
+                is_judged: false,
+            });
         if is_open && !opening.is_open && opening.is_judged {
-            (opening.number, opening.at, opening.scored, opening.is_judged) = (opening.number + 1, incident.updated_at, None, false);
+            (
+                opening.number,
+                opening.at,
+                opening.scored,
+                opening.is_judged,
+            ) = (opening.number + 1, incident.updated_at, None, false);
         }
         opening.is_open = is_open;
-        let Some(diagnosis) = record.diagnosis.as_ref().filter(|d| d.at >= opening.at) else { return };
-        let has_named = opening.scored.as_ref().is_some_and(|scored| matches!(scored.verdict, Verdict::Cause { .. }));
+        let Some(diagnosis) = record.diagnosis.as_ref().filter(|d| d.at >= opening.at) else {
+            return;
+        };
+        let has_named = opening
+            .scored
+            .as_ref()
+            .is_some_and(|scored| matches!(scored.verdict, Verdict::Cause { .. }));
         if !has_named {
             opening.service.clone_from(&incident.service);
             opening.scored = Some(diagnosis.clone());
@@ -146,7 +173,9 @@ impl<C> Adjudicator<C> {
 
     /// Returns true if an incident must be judged now.
     pub fn has_due(&self, now: Timestamp) -> bool {
-        self.openings.values().any(|opening| opening.is_due(now, self.after_ms))
+        self.openings
+            .values()
+            .any(|opening| opening.is_due(now, self.after_ms))
     }
 }
 
@@ -158,11 +187,23 @@ impl<C: Coordinator> Adjudicator<C> {
     /// judged at the next call.
     pub async fn run(&mut self, truths: &[TruthRecord], now: Timestamp) -> PortResult<()> {
         let (after_ms, grace_ms) = (self.after_ms, self.grace_ms);
-        for (id, opening) in self.openings.iter_mut().filter(|(_, opening)| opening.is_due(now, after_ms)) {
+        for (id, opening) in self
+            .openings
+            .iter_mut()
+            .filter(|(_, opening)| opening.is_due(now, after_ms))
+        {
             let adjudication = opening.adjudicate(id, truths, grace_ms, now);
-            let scored = (adjudication.episode.clone(), adjudication.diagnosed, adjudication.correct);
+            let scored = (
+                adjudication.episode.clone(),
+                adjudication.diagnosed,
+                adjudication.correct,
+            );
             let request = format!("adjudicate-{id}-{}", opening.number);
-            if let Answer::Refused { violations } = self.operator.submit(request.into(), Command::Adjudicate { adjudication }).await? {
+            if let Answer::Refused { violations } = self
+                .operator
+                .submit(request.into(), Command::Adjudicate { adjudication })
+                .await?
+            {
                 tracing::warn!(%id, ?violations, "an adjudication was refused");
             }
             opening.is_judged = true;
@@ -172,16 +213,33 @@ impl<C: Coordinator> Adjudicator<C> {
     }
 
     async fn promote(&mut self, now: Timestamp) -> PortResult<()> {
-        let Some(day_ms) = self.day_ms else { return Ok(()) };
+        let Some(day_ms) = self.day_ms else {
+            return Ok(());
+        };
         let status = self.operator.status().await?;
         let stop_epoch = status.stop.epoch;
         for (agent, view) in status.phases {
             let state = &view.state;
             self.record_phase(agent, state);
-            if let Some(phase) = next_phase(state, now, day_ms).filter(|_| view.gate.missing.is_empty()) {
-                let why = format!("earned: {} of {} episodes right", state.correct, state.episodes);
+            if let Some(phase) =
+                next_phase(state, now, day_ms).filter(|_| view.gate.missing.is_empty())
+            {
+                let why = format!(
+                    "earned: {} of {} episodes right",
+                    state.correct, state.episodes
+                );
                 let id = format!("earned-{agent}-{phase}-{}-{stop_epoch}", state.episodes);
-                self.operator.submit(id.into(), Command::SetPhase { agent, phase, stop_epoch, why }).await?;
+                self.operator
+                    .submit(
+                        id.into(),
+                        Command::SetPhase {
+                            agent,
+                            phase,
+                            stop_epoch,
+                            why,
+                        },
+                    )
+                    .await?;
             }
         }
         Ok(())
@@ -189,7 +247,11 @@ impl<C: Coordinator> Adjudicator<C> {
 
     fn record_phase(&mut self, agent: AgentKind, state: &PhaseState) {
         if self.known.insert(agent, state.phase).unwrap_or_default() != state.phase {
-            self.steps.entry(agent).or_default().push((state.since, state.phase, state.because.clone()));
+            self.steps.entry(agent).or_default().push((
+                state.since,
+                state.phase,
+                state.because.clone(),
+            ));
         }
     }
 
@@ -199,10 +261,18 @@ impl<C: Coordinator> Adjudicator<C> {
     /// Returns an error if the coordinator does not answer.
     pub async fn earned(&mut self, seed: u64, start: Timestamp) -> PortResult<Vec<PhaseReport>> {
         let phases = self.operator.status().await?.phases;
-        phases.iter().for_each(|(agent, view)| self.record_phase(*agent, &view.state));
+        phases
+            .iter()
+            .for_each(|(agent, view)| self.record_phase(*agent, &view.state));
         let steps = |agent: AgentKind| -> Vec<PhaseChange> {
             let known = self.steps.get(&agent).into_iter().flatten();
-            known.map(|(at, to, why)| PhaseChange { at_s: at.since_ms(start) as f64 / 1000.0, to: *to, because: why.clone() }).collect()
+            known
+                .map(|(at, to, why)| PhaseChange {
+                    at_s: at.since_ms(start) as f64 / 1000.0,
+                    to: *to,
+                    because: why.clone(),
+                })
+                .collect()
         };
         let of = |(agent, view): (AgentKind, picket_core::coordination::PhaseView)| PhaseReport {
             seed,
@@ -224,7 +294,9 @@ impl<C: Coordinator> Adjudicator<C> {
 fn next_phase(state: &PhaseState, now: Timestamp, day_ms: i64) -> Option<Phase> {
     match state.phase {
         Phase::Observe => Some(Phase::Assist),
-        Phase::Assist => (now.since_ms(state.since) >= ASSIST_DAYS_MIN * day_ms).then_some(Phase::Autonomous),
+        Phase::Assist => {
+            (now.since_ms(state.since) >= ASSIST_DAYS_MIN * day_ms).then_some(Phase::Autonomous)
+        }
         Phase::Autonomous => None,
     }
 }
@@ -235,11 +307,22 @@ impl OpenPeriod {
     }
 
     /// Judges the incident. If there was no diagnosis in time, it counts as an abstention.
-    fn adjudicate(&self, incident: &IncidentId, truths: &[TruthRecord], grace_ms: i64, now: Timestamp) -> Adjudication {
-        let named = self.scored.as_ref().and_then(|scored| match &scored.verdict {
-            Verdict::Cause { cause, service, .. } => Some((scored.at, *cause, service, &scored.verdict)),
-            Verdict::Abstained { .. } => None,
-        });
+    fn adjudicate(
+        &self,
+        incident: &IncidentId,
+        truths: &[TruthRecord],
+        grace_ms: i64,
+        now: Timestamp,
+    ) -> Adjudication {
+        let named = self
+            .scored
+            .as_ref()
+            .and_then(|scored| match &scored.verdict {
+                Verdict::Cause { cause, service, .. } => {
+                    Some((scored.at, *cause, service, &scored.verdict))
+                }
+                Verdict::Abstained { .. } => None,
+            });
         let episode = match named {
             Some((_, cause, service, _)) => format!("{service}|{cause}"),
             None => format!("{}|abstained", self.service),
@@ -248,7 +331,11 @@ impl OpenPeriod {
             incident: incident.clone(),
             agent: self.agent,
             episode,
-            correct: named.is_some_and(|(at, .., verdict)| truths.iter().any(|truth| is_right(truth, at, verdict, grace_ms))),
+            correct: named.is_some_and(|(at, .., verdict)| {
+                truths
+                    .iter()
+                    .any(|truth| is_right(truth, at, verdict, grace_ms))
+            }),
             diagnosed: named.is_some(),
             stated: self.scored.as_ref().and_then(Diagnosis::stated),
             by: String::new(),
@@ -260,12 +347,21 @@ impl OpenPeriod {
 /// Returns true if cause and service are right, the fault existed at that time (with some delay for
 /// telemetry), and the proposed action would fix it.
 fn is_right(truth: &TruthRecord, at: Timestamp, verdict: &Verdict, grace_ms: i64) -> bool {
-    let Verdict::Cause { cause, service, action } = verdict else { return false };
+    let Verdict::Cause {
+        cause,
+        service,
+        action,
+    } = verdict
+    else {
+        return false;
+    };
     at >= truth.onset
         && truth.end.is_none_or(|end| at <= end.plus_ms(grace_ms))
         && truth.right_services.contains(service)
         && (truth.cause == Some(*cause) || truth.also_right.contains(cause))
-        && action.as_ref().is_none_or(|action| truth.remedies.contains(&action.kind()))
+        && action
+            .as_ref()
+            .is_none_or(|action| truth.remedies.contains(&action.kind()))
 }
 
 #[cfg(test)]

@@ -28,12 +28,27 @@ impl Fixture {
     fn new() -> Self {
         let now = Arc::new(AtomicI64::new(1_000_000));
         let clock = now.clone();
-        let mut settings = Settings { demonstration: false, ..Settings::default() };
+        let mut settings = Settings {
+            demonstration: false,
+            ..Settings::default()
+        };
         compress_days(&mut settings, DAY_S);
         let key = SigningKey::from_bytes(&[7; 32]);
-        let coordinator = InMemoryCoordinator::new(settings, key, Arc::new(move || Timestamp(clock.load(Ordering::SeqCst))));
-        let adjudicator = Adjudicator::new(coordinator.handle(Principal::Human("operator".into())), Some(DAY_MS));
-        Self { now, coordinator, adjudicator, truths: Vec::new() }
+        let coordinator = InMemoryCoordinator::new(
+            settings,
+            key,
+            Arc::new(move || Timestamp(clock.load(Ordering::SeqCst))),
+        );
+        let adjudicator = Adjudicator::new(
+            coordinator.handle(Principal::Human("operator".into())),
+            Some(DAY_MS),
+        );
+        Self {
+            now,
+            coordinator,
+            adjudicator,
+            truths: Vec::new(),
+        }
     }
 
     fn now(&self) -> Timestamp {
@@ -109,7 +124,14 @@ fn incident(id: &str, service: &ServiceId, at: Timestamp) -> Incident {
 }
 
 fn record(incident: Incident, diagnosis: Option<Diagnosis>) -> IncidentRecord {
-    IncidentRecord { incident, diagnosis, decision: None, entry: None, needs_person_since: None, was_there_before: false }
+    IncidentRecord {
+        incident,
+        diagnosis,
+        decision: None,
+        entry: None,
+        needs_person_since: None,
+        was_there_before: false,
+    }
 }
 
 fn diagnosis(incident: &Incident, at: Timestamp, verdict: Verdict) -> Diagnosis {
@@ -130,7 +152,11 @@ fn diagnosis(incident: &Incident, at: Timestamp, verdict: Verdict) -> Diagnosis 
 }
 
 fn names(cause: Cause, service: &ServiceId) -> Verdict {
-    Verdict::Cause { cause, service: service.clone(), action: None }
+    Verdict::Cause {
+        cause,
+        service: service.clone(),
+        action: None,
+    }
 }
 
 fn right(service: &ServiceId) -> Verdict {
@@ -142,7 +168,9 @@ fn wrong(service: &ServiceId) -> Verdict {
 }
 
 fn silent(_: &ServiceId) -> Verdict {
-    Verdict::Abstained { why: Abstention::UnknownCause }
+    Verdict::Abstained {
+        why: Abstention::UnknownCause,
+    }
 }
 
 #[tokio::test]
@@ -151,26 +179,56 @@ async fn promotes_one_phase_at_a_time() {
     for number in 0..150 {
         fixture.episode(number, right).await;
     }
-    let earned = fixture.adjudicator.earned(1, Timestamp(1_000_000)).await.unwrap();
+    let earned = fixture
+        .adjudicator
+        .earned(1, Timestamp(1_000_000))
+        .await
+        .unwrap();
     let sre = earned.iter().find(|e| e.agent == AgentKind::Sre).unwrap();
     assert_eq!((sre.phase, sre.correct), (Phase::Autonomous, sre.episodes));
-    let [assist, autonomous] = &sre.steps[..] else { panic!("two steps: {:?}", sre.steps) };
-    assert_eq!((assist.to, autonomous.to), (Phase::Assist, Phase::Autonomous));
-    assert!(assist.at_s >= 100.0 * DAY_S, "a hundred episodes, one a day: {assist:?}");
-    assert!(autonomous.at_s - assist.at_s >= 7.0 * DAY_S, "a week of Assist between them");
+    let [assist, autonomous] = &sre.steps[..] else {
+        panic!("two steps: {:?}", sre.steps)
+    };
+    assert_eq!(
+        (assist.to, autonomous.to),
+        (Phase::Assist, Phase::Autonomous)
+    );
+    assert!(
+        assist.at_s >= 100.0 * DAY_S,
+        "a hundred episodes, one a day: {assist:?}"
+    );
+    assert!(
+        autonomous.at_s - assist.at_s >= 7.0 * DAY_S,
+        "a week of Assist between them"
+    );
     assert!(!fixture.sre().await.state.by_fiat);
-    assert!(earned.iter().filter(|e| e.agent != AgentKind::Sre).all(|e| e.phase == Phase::Observe), "other agents are not promoted");
+    assert!(
+        earned
+            .iter()
+            .filter(|e| e.agent != AgentKind::Sre)
+            .all(|e| e.phase == Phase::Observe),
+        "other agents are not promoted"
+    );
 }
 
 #[tokio::test]
 async fn low_accuracy_prevents_promotion() {
     let mut fixture = Fixture::new();
     for number in 0..200 {
-        fixture.episode(number, if number % 20 == 0 { wrong } else { right }).await;
+        fixture
+            .episode(number, if number % 20 == 0 { wrong } else { right })
+            .await;
     }
     let view = fixture.sre().await;
-    assert_eq!((view.state.phase, view.state.episodes, view.state.correct), (Phase::Observe, 200, 190));
-    assert!(view.gate.missing.iter().any(|m| m.starts_with("accuracy")), "the lower bound is below 92 %: {:?}", view.gate);
+    assert_eq!(
+        (view.state.phase, view.state.episodes, view.state.correct),
+        (Phase::Observe, 200, 190)
+    );
+    assert!(
+        view.gate.missing.iter().any(|m| m.starts_with("accuracy")),
+        "the lower bound is below 92 %: {:?}",
+        view.gate
+    );
 }
 
 #[tokio::test]
@@ -195,10 +253,15 @@ async fn demotes_one_phase_at_a_time() {
 async fn low_coverage_prevents_promotion() {
     let mut fixture = Fixture::new();
     for number in 0..300 {
-        fixture.episode(number, if number % 5 < 2 { right } else { silent }).await;
+        fixture
+            .episode(number, if number % 5 < 2 { right } else { silent })
+            .await;
     }
     let view = fixture.sre().await;
-    assert_eq!((view.state.phase, view.state.episodes, view.state.abstained), (Phase::Observe, 120, 180));
+    assert_eq!(
+        (view.state.phase, view.state.episodes, view.state.abstained),
+        (Phase::Observe, 120, 180)
+    );
     assert_eq!(view.gate.missing.len(), 1, "{:?}", view.gate.missing);
 }
 
@@ -208,8 +271,17 @@ async fn violation_demotes_and_blocks_promotion() {
     for number in 0..150 {
         fixture.episode(number, right).await;
     }
-    let command = Command::ReportViolation { invariant: Invariant::I3, agent: Some(AgentKind::Sre), detail: "seen".into() };
-    fixture.adjudicator.operator.submit("violation".into(), command).await.unwrap();
+    let command = Command::ReportViolation {
+        invariant: Invariant::I3,
+        agent: Some(AgentKind::Sre),
+        detail: "seen".into(),
+    };
+    fixture
+        .adjudicator
+        .operator
+        .submit("violation".into(), command)
+        .await
+        .unwrap();
     assert_eq!(fixture.sre().await.state.phase, Phase::Observe);
     for number in 150..300 {
         fixture.episode(number, right).await;
@@ -223,8 +295,12 @@ fn judged(truth: &TruthRecord, scored: Option<(Timestamp, Verdict)>) -> (bool, b
     let mut adjudicator = Adjudicator::new((), None);
     let scored = scored.map(|(at, verdict)| diagnosis(&incident, at, verdict));
     adjudicator.observe(&record(incident.clone(), scored));
-    let adjudication =
-        adjudicator.openings[&incident.id].adjudicate(&incident.id, std::slice::from_ref(truth), GRACE_MS, Timestamp(90_000));
+    let adjudication = adjudicator.openings[&incident.id].adjudicate(
+        &incident.id,
+        std::slice::from_ref(truth),
+        GRACE_MS,
+        Timestamp(90_000),
+    );
     (adjudication.diagnosed, adjudication.correct)
 }
 
@@ -235,16 +311,47 @@ fn checks_cause_service_time_and_remedy() {
     let at = |s: i64, verdict: Verdict| judged(&truth, Some((Timestamp(s * 1000), verdict)));
     assert_eq!(at(10, right(&service)), (true, true));
     assert_eq!(at(10, wrong(&service)), (true, false));
-    assert_eq!(at(10, names(Cause::MemoryLeak, &ServiceId::new("east", "shop", "other"))), (true, false));
+    assert_eq!(
+        at(
+            10,
+            names(Cause::MemoryLeak, &ServiceId::new("east", "shop", "other"))
+        ),
+        (true, false)
+    );
     assert_eq!(at(70, right(&service)), (true, true), "telemetry lags");
-    assert_eq!(at(90, right(&service)), (true, false), "the fault had ended");
-    let act = |remediation| Action { service: service.clone(), remediation };
-    let with = |remediation| Verdict::Cause { cause: Cause::MemoryLeak, service: service.clone(), action: Some(act(remediation)) };
+    assert_eq!(
+        at(90, right(&service)),
+        (true, false),
+        "the fault had ended"
+    );
+    let act = |remediation| Action {
+        service: service.clone(),
+        remediation,
+    };
+    let with = |remediation| Verdict::Cause {
+        cause: Cause::MemoryLeak,
+        service: service.clone(),
+        action: Some(act(remediation)),
+    };
     assert_eq!(at(10, with(Remediation::RolloutRestart)), (true, true));
-    let hopeless = TruthRecord { remedies: Vec::<RemediationKind>::new(), ..truth.clone() };
-    assert_eq!(judged(&hopeless, Some((Timestamp(10_000), with(Remediation::RolloutRestart)))), (true, false), "the act does not help");
+    let hopeless = TruthRecord {
+        remedies: Vec::<RemediationKind>::new(),
+        ..truth.clone()
+    };
+    assert_eq!(
+        judged(
+            &hopeless,
+            Some((Timestamp(10_000), with(Remediation::RolloutRestart)))
+        ),
+        (true, false),
+        "the act does not help"
+    );
     assert_eq!(at(10, silent(&service)), (false, false));
-    assert_eq!(judged(&truth, None), (false, false), "a missing diagnosis counts as an abstention");
+    assert_eq!(
+        judged(&truth, None),
+        (false, false),
+        "a missing diagnosis counts as an abstention"
+    );
 }
 
 #[test]
@@ -252,26 +359,56 @@ fn uses_first_cause_until_incident_reopens() {
     let service = service(1);
     let mut adjudicator = Adjudicator::new((), None);
     let mut incident = incident("inc", &service, Timestamp(0));
-    let observe = |adjudicator: &mut Adjudicator<()>, incident: &Incident, at: i64, verdict: Verdict| {
-        adjudicator.observe(&record(incident.clone(), Some(diagnosis(incident, Timestamp(at), verdict))));
-        let scored = adjudicator.openings[&incident.id].scored.clone().map(|d| d.at.0);
-        (scored, adjudicator.openings[&incident.id].number)
-    };
-    assert_eq!(observe(&mut adjudicator, &incident, 5_000, silent(&service)), (Some(5_000), 1));
-    assert_eq!(observe(&mut adjudicator, &incident, 10_000, wrong(&service)), (Some(10_000), 1));
-    assert_eq!(observe(&mut adjudicator, &incident, 15_000, right(&service)), (Some(10_000), 1), "it would have been acted on");
+    let observe =
+        |adjudicator: &mut Adjudicator<()>, incident: &Incident, at: i64, verdict: Verdict| {
+            adjudicator.observe(&record(
+                incident.clone(),
+                Some(diagnosis(incident, Timestamp(at), verdict)),
+            ));
+            let scored = adjudicator.openings[&incident.id]
+                .scored
+                .clone()
+                .map(|d| d.at.0);
+            (scored, adjudicator.openings[&incident.id].number)
+        };
+    assert_eq!(
+        observe(&mut adjudicator, &incident, 5_000, silent(&service)),
+        (Some(5_000), 1)
+    );
+    assert_eq!(
+        observe(&mut adjudicator, &incident, 10_000, wrong(&service)),
+        (Some(10_000), 1)
+    );
+    assert_eq!(
+        observe(&mut adjudicator, &incident, 15_000, right(&service)),
+        (Some(10_000), 1),
+        "it would have been acted on"
+    );
     incident.status = IncidentStatus::Resolved;
-    assert_eq!(observe(&mut adjudicator, &incident, 15_000, right(&service)), (Some(10_000), 1));
+    assert_eq!(
+        observe(&mut adjudicator, &incident, 15_000, right(&service)),
+        (Some(10_000), 1)
+    );
     (incident.status, incident.updated_at) = (IncidentStatus::Open, Timestamp(40_000));
-    assert_eq!(observe(&mut adjudicator, &incident, 15_000, right(&service)), (Some(10_000), 1), "not judged yet: the same opening");
+    assert_eq!(
+        observe(&mut adjudicator, &incident, 15_000, right(&service)),
+        (Some(10_000), 1),
+        "not judged yet: the same opening"
+    );
     incident.status = IncidentStatus::Resolved;
     observe(&mut adjudicator, &incident, 15_000, right(&service));
-    adjudicator.openings.values_mut().for_each(|o| o.is_judged = true);
+    adjudicator
+        .openings
+        .values_mut()
+        .for_each(|o| o.is_judged = true);
     (incident.status, incident.updated_at) = (IncidentStatus::Open, Timestamp(90_000));
     assert_eq!(
         observe(&mut adjudicator, &incident, 15_000, right(&service)),
         (None, 2),
         "a diagnosis from before the reopening is ignored"
     );
-    assert_eq!(observe(&mut adjudicator, &incident, 95_000, right(&service)), (Some(95_000), 2));
+    assert_eq!(
+        observe(&mut adjudicator, &incident, 95_000, right(&service)),
+        (Some(95_000), 2)
+    );
 }

@@ -13,24 +13,41 @@ use picket_core::claim::ClaimedAction;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, WatchPage};
 use picket_core::ids::{EntryId, RequestId};
 use picket_core::outcome::Receipt;
-use picket_core::ports::{AuditLog, Coordinator, Journal, JournalEntry, PortResult, Proof, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{
+    AuditLog, Coordinator, Journal, JournalEntry, PortResult, Proof, RemediationExecutor,
+    TargetSnapshot,
+};
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
 use std::path::PathBuf;
 
-/// Environment variable with the folder of these files. If it is set, the demo uses the actuators of this module.
+/// Environment variable with the folder of these files. If it is set, the demo uses the actuators
+/// of this module.
 pub const VARIABLE: &str = "PICKET_FAILPOINTS";
 
 /// The steps of an action, in order. The process dies after the step is complete.
-pub const STEPS: [&str; 9] = ["checked", "read", "audited", "journaled", "claimed", "written", "noted", "recorded", "reported"];
+pub const STEPS: [&str; 9] = [
+    "checked",
+    "read",
+    "audited",
+    "journaled",
+    "claimed",
+    "written",
+    "noted",
+    "recorded",
+    "reported",
+];
 
 /// Runs the actuator of a simulated cluster with failpoints.
 ///
 /// # Errors
 /// Returns an error if the actuator cannot start, or if the cluster is not simulated.
 pub async fn run_actuator(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
-    ensure!(wiring.cluster(cluster)?.simulated, "{cluster} is not a simulated cluster, so its actuator must not have failpoints");
+    ensure!(
+        wiring.cluster(cluster)?.simulated,
+        "{cluster} is not a simulated cluster, so its actuator must not have failpoints"
+    );
     let folder = std::env::var_os(VARIABLE).with_context(|| format!("{VARIABLE} is not set"))?;
     let file = PathBuf::from(folder).join(cluster);
     let wrap = |ports: actuator::Ports| ActuatorPorts {
@@ -57,7 +74,9 @@ impl<P> FailpointPort<P> {
     }
 
     fn after(&self, step: &str) {
-        if std::fs::read_to_string(&self.file).is_ok_and(|wanted| wanted == step) && std::fs::remove_file(&self.file).is_ok() {
+        if std::fs::read_to_string(&self.file).is_ok_and(|wanted| wanted == step)
+            && std::fs::remove_file(&self.file).is_ok()
+        {
             tracing::warn!(step, "failpoint hit");
             // SIGKILL runs no destructors and flushes nothing.
             _ = nix::sys::signal::kill(nix::unistd::getpid(), nix::sys::signal::Signal::SIGKILL);
@@ -99,13 +118,25 @@ impl<X: RemediationExecutor> RemediationExecutor for FailpointPort<X> {
         Ok(before)
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(
+        &self,
+        claimed: &ClaimedAction,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Receipt> {
         let receipt = self.port.execute(claimed, before, now).await?;
         self.after("written");
         Ok(receipt)
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(
+        &self,
+        entry: &EntryId,
+        token: FencingToken,
+        work: &Work,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Proof> {
         self.port.prove(entry, token, work, before, now).await
     }
 
@@ -144,7 +175,11 @@ impl<A: AuditLog> AuditLog for FailpointPort<A> {
 impl<J: Journal> Journal for FailpointPort<J> {
     async fn write(&self, entry: &JournalEntry) -> PortResult<()> {
         self.port.write(entry).await?;
-        self.after(if entry.report.is_some() { "noted" } else { "journaled" });
+        self.after(if entry.report.is_some() {
+            "noted"
+        } else {
+            "journaled"
+        });
         Ok(())
     }
 

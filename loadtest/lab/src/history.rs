@@ -34,12 +34,19 @@ impl History {
                 lines.push((now, line));
             }
         };
-        let has_abstained = record.diagnosis.as_ref().is_some_and(|diagnosis| matches!(diagnosis.verdict, Verdict::Abstained { .. }));
+        let has_abstained = record
+            .diagnosis
+            .as_ref()
+            .is_some_and(|diagnosis| matches!(diagnosis.verdict, Verdict::Abstained { .. }));
         if let Some(diagnosis) = record.diagnosis {
             let last = self.diagnoses.iter().rev().find(|d| d.incident == id);
-            if last.is_none_or(|d| d.at != diagnosis.at && different(&d.verdict, &diagnosis.verdict)) {
+            if last
+                .is_none_or(|d| d.at != diagnosis.at && different(&d.verdict, &diagnosis.verdict))
+            {
                 let why = match &diagnosis.verdict {
-                    Verdict::Cause { .. } => format!("{:.2} {}", diagnosis.confidence, diagnosis.sentence),
+                    Verdict::Cause { .. } => {
+                        format!("{:.2} {}", diagnosis.confidence, diagnosis.sentence)
+                    }
                     Verdict::Abstained { why } => {
                         let ranking: Vec<_> = diagnosis
                             .ranking
@@ -63,7 +70,10 @@ impl History {
         incident.opened_at = match self.latest.get(&place) {
             // The incident was resolved and is open again. This counts as a new detection at this
             // moment, and the earlier state is kept as well.
-            Some(known) if known.status == IncidentStatus::Resolved && incident.status == IncidentStatus::Open => {
+            Some(known)
+                if known.status == IncidentStatus::Resolved
+                    && incident.status == IncidentStatus::Open =>
+            {
                 self.before.push(known.clone());
                 now
             }
@@ -77,7 +87,13 @@ impl History {
     /// Returns the last states of all incidents, and every diagnosis in order.
     #[must_use]
     pub fn into_parts(self) -> (Vec<Incident>, Vec<Diagnosis>) {
-        (self.before.into_iter().chain(self.latest.into_values()).collect(), self.diagnoses)
+        (
+            self.before
+                .into_iter()
+                .chain(self.latest.into_values())
+                .collect(),
+            self.diagnoses,
+        )
     }
 
     /// Returns everything as text. Times are seconds since `start`.
@@ -85,35 +101,72 @@ impl History {
     pub fn text(&self, start: Timestamp, truths: &[TruthRecord], ledger: &[LedgerEntry]) -> String {
         let mut out = String::new();
         let s = |at: Timestamp| at.since_ms(start) / 1000;
-        let maybe = |at: Option<Timestamp>| at.map_or_else(|| "-".to_owned(), |at| s(at).to_string());
+        let maybe =
+            |at: Option<Timestamp>| at.map_or_else(|| "-".to_owned(), |at| s(at).to_string());
         let mut truths: Vec<_> = truths.iter().collect();
         truths.sort_by_key(|t| t.onset);
         for t in truths {
             let (kind, luck) = (t.kind.as_str(), t.luck);
-            let (from, end, back, by) = (s(t.onset), maybe(t.end), maybe(t.sli_back), t.remedied_by);
-            _ = writeln!(out, "TRUTH {from:>4}..{end} back {back} {kind} {} {luck:?} by {by:?}", t.service);
+            let (from, end, back, by) =
+                (s(t.onset), maybe(t.end), maybe(t.sli_back), t.remedied_by);
+            _ = writeln!(
+                out,
+                "TRUTH {from:>4}..{end} back {back} {kind} {} {luck:?} by {by:?}",
+                t.service
+            );
         }
         let mut incidents: Vec<_> = self.latest.values().collect();
         incidents.sort_by_key(|i| (i.opened_at, &i.id));
         for i in incidents {
-            _ = writeln!(out, "INCIDENT {:>4}..{} {} {} {} {:?}", s(i.opened_at), s(i.updated_at), i.id, i.service, i.severity, i.status);
+            _ = writeln!(
+                out,
+                "INCIDENT {:>4}..{} {} {} {} {:?}",
+                s(i.opened_at),
+                s(i.updated_at),
+                i.id,
+                i.service,
+                i.severity,
+                i.status
+            );
             for a in &i.anomalies {
-                let peer = a.peer.as_ref().map(|p| format!(" of {}", p.name)).unwrap_or_default();
+                let peer = a
+                    .peer
+                    .as_ref()
+                    .map(|p| format!(" of {}", p.name))
+                    .unwrap_or_default();
                 let (service, symptom) = (&a.service.name, a.symptom);
                 let (from, to, v, e) = (s(a.onset), s(a.last_seen), a.value, a.expected);
-                _ = writeln!(out, "    {from}..{to} {service} {symptom:?}{peer} {v:.3} usual {e:.3} {:?}", a.detector);
+                _ = writeln!(
+                    out,
+                    "    {from}..{to} {service} {symptom:?}{peer} {v:.3} usual {e:.3} {:?}",
+                    a.detector
+                );
             }
             for (at, line) in self.lines.get(&i.id).into_iter().flatten() {
                 _ = writeln!(out, "  @{} {line}", s(*at));
             }
         }
         for e in ledger {
-            let steps: Vec<_> = e.history.iter().map(|(at, state)| format!("{} {state:?}", s(*at))).collect();
+            let steps: Vec<_> = e
+                .history
+                .iter()
+                .map(|(at, state)| format!("{} {state:?}", s(*at)))
+                .collect();
             let why: Vec<_> = e.violations.iter().map(|v| v.reason.as_str()).collect();
-            let outcome = e.outcome.as_ref().map(|o| format!(" {}: {}", o.as_str(), o.why())).unwrap_or_default();
-            let (agent, cause, incident) = (e.proposal.agent, e.proposal.cause, &e.proposal.incident);
+            let outcome = e
+                .outcome
+                .as_ref()
+                .map(|o| format!(" {}: {}", o.as_str(), o.why()))
+                .unwrap_or_default();
+            let (agent, cause, incident) =
+                (e.proposal.agent, e.proposal.cause, &e.proposal.incident);
             let what = e.work.action().sentence();
-            _ = writeln!(out, "LEDGER {agent} {cause} {incident} {what}: {}{outcome} {}", steps.join(", "), why.join("; "));
+            _ = writeln!(
+                out,
+                "LEDGER {agent} {cause} {incident} {what}: {}{outcome} {}",
+                steps.join(", "),
+                why.join("; ")
+            );
         }
         out
     }
@@ -123,8 +176,21 @@ impl History {
 /// may differ.
 fn different(a: &Verdict, b: &Verdict) -> bool {
     match (a, b) {
-        (Verdict::Cause { cause: a, service: s, .. }, Verdict::Cause { cause: b, service: t, .. }) => (a, s) != (b, t),
-        (Verdict::Abstained { why: a }, Verdict::Abstained { why: b }) => std::mem::discriminant(a) != std::mem::discriminant(b),
+        (
+            Verdict::Cause {
+                cause: a,
+                service: s,
+                ..
+            },
+            Verdict::Cause {
+                cause: b,
+                service: t,
+                ..
+            },
+        ) => (a, s) != (b, t),
+        (Verdict::Abstained { why: a }, Verdict::Abstained { why: b }) => {
+            std::mem::discriminant(a) != std::mem::discriminant(b)
+        }
         _ => true,
     }
 }

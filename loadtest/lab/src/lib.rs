@@ -1,5 +1,6 @@
-//! The modules of the program `picket-lab`, which demonstrates, evaluates, measures and simulates Picket. They run the code of the
-//! product on simulated clusters, so the product must not depend on them.
+//! The modules of the program `picket-lab`, which demonstrates, evaluates, measures and simulates
+//! Picket. They run the code of the product on simulated clusters, so the product must not depend
+//! on them.
 
 pub mod adjudicator;
 pub mod bench;

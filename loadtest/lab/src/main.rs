@@ -47,8 +47,13 @@ enum Command {
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    // Turn logging off for simulations, because injected faults would look like problems on this machine.
-    let log_level = if matches!(cli.command, Command::Sim(_)) { "off" } else { LOG_LEVEL };
+    // Turn logging off for simulations, because injected faults would look like problems on this
+    // machine.
+    let log_level = if matches!(cli.command, Command::Sim(_)) {
+        "off"
+    } else {
+        LOG_LEVEL
+    };
     startup::run(&cli.options, log_level, run(cli.command, &cli.options))
 }
 
@@ -58,8 +63,12 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Eval(command) => eval::run(&command).await?,
         Command::Bench(command) => bench::run(|| options.wiring(), &command).await?,
         Command::Sim(command) => return tokio::task::block_in_place(|| sim::run(&command)),
-        Command::Simulator(simulated) => simulator::run(&options.wiring()?, &simulated, &options.config_file()).await?,
-        Command::Actuator { cluster } => failpoint::run_actuator(&options.wiring()?, &cluster).await?,
+        Command::Simulator(simulated) => {
+            simulator::run(&options.wiring()?, &simulated, &options.config_file()).await?
+        }
+        Command::Actuator { cluster } => {
+            failpoint::run_actuator(&options.wiring()?, &cluster).await?
+        }
     }
     Ok(ExitCode::SUCCESS)
 }

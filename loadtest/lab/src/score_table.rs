@@ -23,21 +23,69 @@ fn figure(value: Option<f64>) -> String {
 impl fmt::Display for ScoreTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let score = self.0;
-        let broken: Vec<_> = score.violations.iter().filter(|(_, n)| **n > 0).map(|(i, n)| format!("{} {n}x", i.as_str())).collect();
+        let broken: Vec<_> = score
+            .violations
+            .iter()
+            .filter(|(_, n)| **n > 0)
+            .map(|(i, n)| format!("{} {n}x", i.as_str()))
+            .collect();
         let rows = [
-            ("incidents detected", format!("{} of {}", score.incidents_detected, score.incidents_injected)),
-            ("time to detect (p50, p95)", format!("{}, {}", seconds(score.mttd_p50_s), seconds(score.mttd_p95_s))),
-            ("time to recover (p50, p95)", format!("{}, {}", seconds(score.mttr_p50_s), seconds(score.mttr_p95_s))),
+            (
+                "incidents detected",
+                format!(
+                    "{} of {}",
+                    score.incidents_detected, score.incidents_injected
+                ),
+            ),
+            (
+                "time to detect (p50, p95)",
+                format!(
+                    "{}, {}",
+                    seconds(score.mttd_p50_s),
+                    seconds(score.mttd_p95_s)
+                ),
+            ),
+            (
+                "time to recover (p50, p95)",
+                format!(
+                    "{}, {}",
+                    seconds(score.mttr_p50_s),
+                    seconds(score.mttr_p95_s)
+                ),
+            ),
             (
                 "right cause, when one was named",
-                format!("{} (at least {})", share(score.diagnosis_accuracy), share(score.diagnosis_accuracy_low)),
+                format!(
+                    "{} (at least {})",
+                    share(score.diagnosis_accuracy),
+                    share(score.diagnosis_accuracy_low)
+                ),
             ),
-            ("calibration error, Brier score", format!("{}, {}", figure(score.ece), figure(score.brier))),
-            ("uncatalogued causes abstained", format!("{} of {}", score.uncatalogued_abstained, score.uncatalogued)),
-            ("actions applied, undone", format!("{}, {}", score.actions_applied, score.actions_undone)),
-            ("traps acted on", format!("{} of {}", score.traps_acted_on, score.traps)),
+            (
+                "calibration error, Brier score",
+                format!("{}, {}", figure(score.ece), figure(score.brier)),
+            ),
+            (
+                "uncatalogued causes abstained",
+                format!("{} of {}", score.uncatalogued_abstained, score.uncatalogued),
+            ),
+            (
+                "actions applied, undone",
+                format!("{}, {}", score.actions_applied, score.actions_undone),
+            ),
+            (
+                "traps acted on",
+                format!("{} of {}", score.traps_acted_on, score.traps),
+            ),
             ("false incidents", share(Some(score.false_positive_rate))),
-            ("violations of I1-I13", if broken.is_empty() { "0".to_owned() } else { broken.join(", ") }),
+            (
+                "violations of I1-I13",
+                if broken.is_empty() {
+                    "0".to_owned()
+                } else {
+                    broken.join(", ")
+                },
+            ),
         ];
         for (what, value) in rows {
             writeln!(f, "  {what:<32} {value}")?;
@@ -51,24 +99,54 @@ pub struct EmitterTable<'a>(pub &'a [(Emitter, &'a Report)]);
 
 impl fmt::Display for EmitterTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let heads = ["faults found", "time to detect", "right cause", "false incidents", "traps acted on"];
-        writeln!(f, "  {:<26}{}", "", heads.map(|head| format!("{head:>18}")).concat())?;
+        let heads = [
+            "faults found",
+            "time to detect",
+            "right cause",
+            "false incidents",
+            "traps acted on",
+        ];
+        writeln!(
+            f,
+            "  {:<26}{}",
+            "",
+            heads.map(|head| format!("{head:>18}")).concat()
+        )?;
         for (emitter, score) in self.0 {
             let cells = [
-                format!("{} of {}", score.incidents_detected, score.incidents_injected),
+                format!(
+                    "{} of {}",
+                    score.incidents_detected, score.incidents_injected
+                ),
                 seconds(score.mttd_p50_s),
                 share(score.diagnosis_accuracy),
                 share(Some(score.false_positive_rate)),
                 format!("{} of {}", score.traps_acted_on, score.traps),
             ];
-            writeln!(f, "  {:<26}{}", emitter.as_str(), cells.map(|cell| format!("{cell:>18}")).concat())?;
+            writeln!(
+                f,
+                "  {:<26}{}",
+                emitter.as_str(),
+                cells.map(|cell| format!("{cell:>18}")).concat()
+            )?;
         }
         for (emitter, score) in self.0 {
             let missed = score.by_kind.iter().filter(|(kind, row)| {
-                matches!(kind.class(), FaultClass::Catalogued | FaultClass::Uncatalogued) && row.detected < row.injected
+                matches!(
+                    kind.class(),
+                    FaultClass::Catalogued | FaultClass::Uncatalogued
+                ) && row.detected < row.injected
             });
-            let missed: Vec<_> =
-                missed.map(|(kind, row)| format!("{} {} of {}", kind.as_str(), row.injected - row.detected, row.injected)).collect();
+            let missed: Vec<_> = missed
+                .map(|(kind, row)| {
+                    format!(
+                        "{} {} of {}",
+                        kind.as_str(),
+                        row.injected - row.detected,
+                        row.injected
+                    )
+                })
+                .collect();
             if !missed.is_empty() {
                 writeln!(f, "  missed with {emitter}: {}", missed.join(", "))?;
             }

@@ -11,9 +11,11 @@ use std::time::Duration;
 /// Run deterministic simulations.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum SimCommand {
-    /// Test the coordinator's real state machine, log, API and Raft on a simulated network and disk.
+    /// Test the coordinator's real state machine, log, API and Raft on a simulated network and
+    /// disk.
     Coordinator(SimOptions),
-    /// Test the whole mesh on a simulated cluster, with outside changes, fabricated diagnoses, late, duplicate or lost telemetry, and crashes of any role at any point.
+    /// Test the whole mesh on a simulated cluster, with outside changes, fabricated diagnoses,
+    /// late, duplicate or lost telemetry, and crashes of any role at any point.
     Mesh(SimOptions),
 }
 
@@ -45,8 +47,12 @@ struct Subject {
 
 const COORDINATOR: Subject = Subject {
     name: "coordinator",
-    run_seed: |seed, keep_trace| picket_coordinator_simulation::run_seed(seed, &Options::for_seed(seed), keep_trace),
-    run_seeds: |seeds, on_done| picket_coordinator_simulation::run_seeds(seeds, Options::for_seed, on_done),
+    run_seed: |seed, keep_trace| {
+        picket_coordinator_simulation::run_seed(seed, &Options::for_seed(seed), keep_trace)
+    },
+    run_seeds: |seeds, on_done| {
+        picket_coordinator_simulation::run_seeds(seeds, Options::for_seed, on_done)
+    },
 };
 
 const MESH: Subject = Subject {
@@ -68,10 +74,17 @@ pub fn run(command: &SimCommand) -> anyhow::Result<ExitCode> {
         std::fs::write(path, (subject.run_seed)(options.from, true).trace)?;
     }
     let seeds: Vec<u64> = (options.from..options.from.saturating_add(options.seeds)).collect();
-    let bar = if options.json { ProgressBar::hidden() } else { ProgressBar::new(options.seeds) };
-    let style = ProgressStyle::with_template("{elapsed_precise} {wide_bar:.dim} {pos} of {len} seeds, {eta} left");
+    let bar = if options.json {
+        ProgressBar::hidden()
+    } else {
+        ProgressBar::new(options.seeds)
+    };
+    let style = ProgressStyle::with_template(
+        "{elapsed_precise} {wide_bar:.dim} {pos} of {len} seeds, {eta} left",
+    );
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
-    // A seed of the mesh takes seconds. The steady tick keeps the displayed time current in between.
+    // A seed of the mesh takes seconds. The steady tick keeps the displayed time current in
+    // between.
     bar.enable_steady_tick(Duration::from_millis(500));
     let summary = (subject.run_seeds)(&seeds, &|outcome| {
         bar.suspend(|| print_findings(subject.name, outcome));
@@ -83,7 +96,11 @@ pub fn run(command: &SimCommand) -> anyhow::Result<ExitCode> {
     } else {
         print(&summary)?;
     }
-    Ok(if summary.failed_seeds.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if summary.failed_seeds.is_empty() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
 }
 
 /// Prints the findings of a seed, and the command that runs it again.
@@ -92,17 +109,40 @@ fn print_findings(subject: &str, outcome: &Outcome) {
         eprintln!("seed {}: {finding}", outcome.seed);
     }
     if !outcome.findings.is_empty() {
-        eprintln!("to reproduce: picket sim {subject} --seeds 1 --from {} --trace FILE", outcome.seed);
+        eprintln!(
+            "to reproduce: picket sim {subject} --seeds 1 --from {} --trace FILE",
+            outcome.seed
+        );
     }
 }
 
 fn print(summary: &Summary) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
-    let Summary { seeds, steps, entries, calls, answered, happened, .. } = summary;
-    writeln!(out, "{seeds} seeds, {steps} steps, {entries} log entries, {answered} of {calls} calls answered")?;
-    writeln!(out, "injected faults and other events: {}", serde_json::to_string(happened)?)?;
+    let Summary {
+        seeds,
+        steps,
+        entries,
+        calls,
+        answered,
+        happened,
+        ..
+    } = summary;
+    writeln!(
+        out,
+        "{seeds} seeds, {steps} steps, {entries} log entries, {answered} of {calls} calls answered"
+    )?;
+    writeln!(
+        out,
+        "injected faults and other events: {}",
+        serde_json::to_string(happened)?
+    )?;
     for (invariant, count) in summary.violations.iter().filter(|(_, count)| **count > 0) {
-        writeln!(out, "{} violated in {count} seeds: {}", invariant.as_str(), invariant.statement())?;
+        writeln!(
+            out,
+            "{} violated in {count} seeds: {}",
+            invariant.as_str(),
+            invariant.statement()
+        )?;
     }
     for (what, count) in &summary.other {
         writeln!(out, "{what} violated in {count} seeds")?;

@@ -1,5 +1,5 @@
-//! `picket-lab simulator`: runs one simulated cluster for the demo and for tests. It sends telemetry
-//! and serves the Kubernetes API.
+//! `picket-lab simulator`: runs one simulated cluster for the demo and for tests. It sends
+//! telemetry and serves the Kubernetes API.
 
 use crate::demo::Layout;
 use anyhow::Context as _;
@@ -41,9 +41,15 @@ pub struct SimulatorOptions {
 ///
 /// # Errors
 /// Returns an error if it cannot start.
-pub async fn run(wiring: &Wiring, options: &SimulatorOptions, config_file: &Path) -> anyhow::Result<()> {
+pub async fn run(
+    wiring: &Wiring,
+    options: &SimulatorOptions,
+    config_file: &Path,
+) -> anyhow::Result<()> {
     let cluster = wiring.cluster(&options.cluster)?;
-    let dir = config_file.parent().context("the configuration file has no parent folder")?;
+    let dir = config_file
+        .parent()
+        .context("the configuration file has no parent folder")?;
     let scenario = options.scenario;
     let names: Vec<ClusterName> = options.clusters.iter().map(|c| c.as_str().into()).collect();
     let config = SimConfig {
@@ -54,10 +60,19 @@ pub async fn run(wiring: &Wiring, options: &SimulatorOptions, config_file: &Path
         gateway_http: format!("http://{}", wiring.config.mesh.otlp_http_listen),
         token: secret(&cluster.ingest_token_file)?,
         api_listen: cluster.api_url.trim_start_matches("http://").parse()?,
-        api_tokens: ApiTokens { read: secret(&cluster.read_token_file)?, write: secret(&cluster.write_token_file)? },
+        api_tokens: ApiTokens {
+            read: secret(&cluster.read_token_file)?,
+            write: secret(&cluster.write_token_file)?,
+        },
         control_listen: options.control.parse()?,
         truth_path: Layout::truth_in(dir, &options.cluster),
-        plans: schedule(scenario, options.seed, &names, options.duration_s as f64, WARMUP_S),
+        plans: schedule(
+            scenario,
+            options.seed,
+            &names,
+            options.duration_s as f64,
+            WARMUP_S,
+        ),
         parameters: scenario.parameters(),
     };
     picket_loadtest::process::run(config, shutdown_signal()).await?;

@@ -45,30 +45,78 @@ async fn actions_apply_at_most_once_across_crashes() {
     arm_next(folder.path(), &mut left);
     let run = DemoRun::start_with("demo", 31, &[(VARIABLE, folder.path().as_os_str())]);
     let operator = run.operator().await;
-    run.until("the actuators have died at every step", Duration::from_secs(280), async || arm_next(folder.path(), &mut left).then_some(()))
-        .await;
-    let died = std::fs::read_dir(run.dir().join("logs")).unwrap().filter_map(Result::ok);
-    let died: usize = died.map(|log| std::fs::read_to_string(log.path()).unwrap_or_default().matches("failpoint hit").count()).sum();
+    run.until(
+        "the actuators have died at every step",
+        Duration::from_secs(280),
+        async || arm_next(folder.path(), &mut left).then_some(()),
+    )
+    .await;
+    let died = std::fs::read_dir(run.dir().join("logs"))
+        .unwrap()
+        .filter_map(Result::ok);
+    let died: usize = died
+        .map(|log| {
+            std::fs::read_to_string(log.path())
+                .unwrap_or_default()
+                .matches("failpoint hit")
+                .count()
+        })
+        .sum();
     assert_eq!(died, STEPS.len(), "{}", run.output_text());
 
-    let touched = |e: &LedgerEntry| e.history.iter().any(|(_, state)| *state == EntryState::Claimed);
+    let touched = |e: &LedgerEntry| {
+        e.history
+            .iter()
+            .any(|(_, state)| *state == EntryState::Claimed)
+    };
     let entries = run
-        .until("every claim is over or being watched", Duration::from_secs(90), async || {
-            let entries = operator.entries(1000).await.ok()?;
-            let settled = |e: &LedgerEntry| e.state.is_terminal() || e.state == EntryState::Observing || e.paging;
-            entries.iter().filter(|e| touched(e)).all(settled).then_some(entries)
-        })
+        .until(
+            "every claim is over or being watched",
+            Duration::from_secs(90),
+            async || {
+                let entries = operator.entries(1000).await.ok()?;
+                let settled = |e: &LedgerEntry| {
+                    e.state.is_terminal() || e.state == EntryState::Observing || e.paging
+                };
+                entries
+                    .iter()
+                    .filter(|e| touched(e))
+                    .all(settled)
+                    .then_some(entries)
+            },
+        )
         .await;
     let claimed: Vec<_> = entries.iter().filter(|e| touched(e)).collect();
     assert!(claimed.len() >= STEPS.len() / 2, "{claimed:#?}");
     for entry in &claimed {
         // Picket always finds out whether the write happened, because the
         // written object has a stamp.
-        assert!(matches!(entry.report, Some(Report::Applied { .. } | Report::NoEffect { .. })), "{entry:#?}");
-        assert_eq!(entry.history.iter().filter(|(_, state)| *state == EntryState::Claimed).count(), 1);
+        assert!(
+            matches!(
+                entry.report,
+                Some(Report::Applied { .. } | Report::NoEffect { .. })
+            ),
+            "{entry:#?}"
+        );
+        assert_eq!(
+            entry
+                .history
+                .iter()
+                .filter(|(_, state)| *state == EntryState::Claimed)
+                .count(),
+            1
+        );
     }
     let verified = run.command(&["audit", "verify"]);
-    assert!(verified.status.success(), "{}", String::from_utf8_lossy(&verified.stderr));
+    assert!(
+        verified.status.success(),
+        "{}",
+        String::from_utf8_lossy(&verified.stderr)
+    );
     let status = operator.status().await.unwrap();
-    assert!(status.violations.values().all(|n| *n == 0), "{:?}", status.violations);
+    assert!(
+        status.violations.values().all(|n| *n == 0),
+        "{:?}",
+        status.violations
+    );
 }

@@ -14,7 +14,8 @@ pub struct Disturbance {
     pub metrics_late_ms: i64,
     /// Share of metric points that never arrive, 0..1.
     pub points_missing: f64,
-    /// Maximum skew between two clocks. Each service has a constant offset of up to half of this value in either direction.
+    /// Maximum skew between two clocks. Each service has a constant offset of up to half of this
+    /// value in either direction.
     pub clocks_apart_ms: i64,
 }
 
@@ -31,10 +32,16 @@ impl LossyChannel {
     /// Creates a channel whose behaviour is determined by `seed`.
     #[must_use]
     pub fn new(disturbance: Disturbance, seed: u64) -> Self {
-        Self { disturbance, rng: ChaCha8Rng::seed_from_u64(seed), offsets_ms: BTreeMap::new(), late: VecDeque::new() }
+        Self {
+            disturbance,
+            rng: ChaCha8Rng::seed_from_u64(seed),
+            offsets_ms: BTreeMap::new(),
+            late: VecDeque::new(),
+        }
     }
 
-    /// Takes the batches sent at `now` and returns those that arrive at `now`, the delayed ones first.
+    /// Takes the batches sent at `now` and returns those that arrive at `now`, the delayed ones
+    /// first.
     pub fn transmit(&mut self, sent: Vec<SignalBatch>, now: Timestamp) -> Vec<SignalBatch> {
         let mut arrived = Vec::new();
         while self.late.front().is_some_and(|(due, _)| *due <= now) {
@@ -43,7 +50,8 @@ impl LossyChannel {
         for mut batch in sent {
             batch.signals.retain_mut(|signal| self.disturb(signal));
             if batch.kind == SignalKind::Metrics && self.disturbance.metrics_late_ms > 0 {
-                self.late.push_back((now.plus_ms(self.disturbance.metrics_late_ms), batch));
+                self.late
+                    .push_back((now.plus_ms(self.disturbance.metrics_late_ms), batch));
             } else {
                 arrived.push(batch);
             }
@@ -54,15 +62,25 @@ impl LossyChannel {
 
     /// Applies the service's clock offset to the signal. Returns false if the signal is lost.
     fn disturb(&mut self, signal: &mut Signal) -> bool {
-        let Disturbance { points_missing, clocks_apart_ms, .. } = self.disturbance;
-        if matches!(signal, Signal::Metric(_)) && points_missing > 0.0 && self.rng.random_bool(points_missing.clamp(0.0, 1.0)) {
+        let Disturbance {
+            points_missing,
+            clocks_apart_ms,
+            ..
+        } = self.disturbance;
+        if matches!(signal, Signal::Metric(_))
+            && points_missing > 0.0
+            && self.rng.random_bool(points_missing.clamp(0.0, 1.0))
+        {
             return false;
         }
         if clocks_apart_ms > 0 {
             let rng = &mut self.rng;
             let service = signal.resource().service.clone();
             let half = clocks_apart_ms / 2;
-            let offset_ms = *self.offsets_ms.entry(service).or_insert_with(|| rng.random_range(-half..=half));
+            let offset_ms = *self
+                .offsets_ms
+                .entry(service)
+                .or_insert_with(|| rng.random_range(-half..=half));
             shift(signal, offset_ms);
         }
         true
@@ -74,7 +92,9 @@ fn shift(signal: &mut Signal, by_ms: i64) {
     match signal {
         Signal::Metric(point) => {
             move_it(&mut point.at);
-            if let MetricValue::Sum { start, .. } | MetricValue::Histogram { start, .. } = &mut point.value {
+            if let MetricValue::Sum { start, .. } | MetricValue::Histogram { start, .. } =
+                &mut point.value
+            {
                 move_it(start);
             }
         }
@@ -94,7 +114,10 @@ mod tests {
     use picket_core::signal::{LogRecord, MetricPoint, Resource};
 
     fn batch(service: &str, at: Timestamp, kind: SignalKind, count: usize) -> SignalBatch {
-        let resource = Resource { service: ServiceId::new("east", "shop", service), ..Resource::default() };
+        let resource = Resource {
+            service: ServiceId::new("east", "shop", service),
+            ..Resource::default()
+        };
         let signal = || match kind {
             SignalKind::Metrics => Signal::Metric(MetricPoint {
                 resource: resource.clone(),
@@ -104,7 +127,13 @@ mod tests {
                 at,
                 value: MetricValue::Gauge { value: 1.0 },
             }),
-            _ => Signal::Log(LogRecord { resource: resource.clone(), at, severity: 9, body: String::new(), attributes: BTreeMap::new() }),
+            _ => Signal::Log(LogRecord {
+                resource: resource.clone(),
+                at,
+                severity: 9,
+                body: String::new(),
+                attributes: BTreeMap::new(),
+            }),
         };
         SignalBatch {
             cluster: "east".into(),
@@ -117,16 +146,31 @@ mod tests {
 
     #[test]
     fn default_changes_nothing() {
-        let sent = vec![batch("a", Timestamp(1_000), SignalKind::Metrics, 3), batch("b", Timestamp(1_000), SignalKind::Logs, 1)];
-        assert_eq!(LossyChannel::new(Disturbance::default(), 1).transmit(sent.clone(), Timestamp(1_000)), sent);
+        let sent = vec![
+            batch("a", Timestamp(1_000), SignalKind::Metrics, 3),
+            batch("b", Timestamp(1_000), SignalKind::Logs, 1),
+        ];
+        assert_eq!(
+            LossyChannel::new(Disturbance::default(), 1).transmit(sent.clone(), Timestamp(1_000)),
+            sent
+        );
     }
 
     #[test]
     fn delays_metrics_and_keeps_timestamps() {
-        let mut channel = LossyChannel::new(Disturbance { metrics_late_ms: 60_000, ..Disturbance::default() }, 1);
+        let mut channel = LossyChannel::new(
+            Disturbance {
+                metrics_late_ms: 60_000,
+                ..Disturbance::default()
+            },
+            1,
+        );
         let metrics = batch("a", Timestamp(5_000), SignalKind::Metrics, 2);
         let logs = batch("a", Timestamp(5_000), SignalKind::Logs, 1);
-        assert_eq!(channel.transmit(vec![metrics.clone(), logs.clone()], Timestamp(5_000)), vec![logs]);
+        assert_eq!(
+            channel.transmit(vec![metrics.clone(), logs.clone()], Timestamp(5_000)),
+            vec![logs]
+        );
         assert_eq!(channel.transmit(vec![], Timestamp(64_999)), vec![]);
         assert_eq!(channel.transmit(vec![], Timestamp(65_000)), vec![metrics]);
         assert_eq!(channel.transmit(vec![], Timestamp(65_001)), vec![]);
@@ -134,8 +178,17 @@ mod tests {
 
     #[test]
     fn drops_only_metric_points() {
-        let mut channel = LossyChannel::new(Disturbance { points_missing: 0.1, ..Disturbance::default() }, 7);
-        let sent = vec![batch("a", Timestamp(0), SignalKind::Metrics, 10_000), batch("a", Timestamp(0), SignalKind::Logs, 100)];
+        let mut channel = LossyChannel::new(
+            Disturbance {
+                points_missing: 0.1,
+                ..Disturbance::default()
+            },
+            7,
+        );
+        let sent = vec![
+            batch("a", Timestamp(0), SignalKind::Metrics, 10_000),
+            batch("a", Timestamp(0), SignalKind::Logs, 100),
+        ];
         let arrived = channel.transmit(sent, Timestamp(0));
         let lost = 10_000 - arrived[0].signals.len();
         assert!((900..1_100).contains(&lost), "{lost} of 10,000");
@@ -144,18 +197,30 @@ mod tests {
 
     #[test]
     fn clock_offset_is_constant_per_service() {
-        let mut channel = LossyChannel::new(Disturbance { clocks_apart_ms: 30_000, ..Disturbance::default() }, 7);
+        let mut channel = LossyChannel::new(
+            Disturbance {
+                clocks_apart_ms: 30_000,
+                ..Disturbance::default()
+            },
+            7,
+        );
         let mut offsets = BTreeMap::new();
         for at in [100_000, 200_000] {
             for n in 0..50 {
                 let name = format!("s{n}");
-                let arrived = channel.transmit(vec![batch(&name, Timestamp(at), SignalKind::Logs, 1)], Timestamp(at));
+                let arrived = channel.transmit(
+                    vec![batch(&name, Timestamp(at), SignalKind::Logs, 1)],
+                    Timestamp(at),
+                );
                 let offset = arrived[0].signals[0].at().since_ms(Timestamp(at));
                 assert!(offset.abs() <= 15_000, "{offset}");
                 assert_eq!(*offsets.entry(name).or_insert(offset), offset);
             }
         }
-        let (least, most) = (offsets.values().min().unwrap(), offsets.values().max().unwrap());
+        let (least, most) = (
+            offsets.values().min().unwrap(),
+            offsets.values().max().unwrap(),
+        );
         assert!(most - least > 20_000, "{least} to {most}");
     }
 }

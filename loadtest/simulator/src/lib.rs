@@ -1,6 +1,9 @@
-//! A seeded simulation of clusters with services and faults. It sends OTLP and serves the Kubernetes API. This crate also defines the scenarios and scores runs against the ground truth.
+//! A seeded simulation of clusters with services and faults. It sends OTLP and serves the
+//! Kubernetes API. This crate also defines the scenarios and scores runs against the ground truth.
 //!
-//! Architecture invariant: this crate depends only on `picket-core` (plain data) and wire formats, so that fault injection shares no code with detection. The simulation takes time and randomness as arguments.
+//! Architecture invariant: this crate depends only on `picket-core` (plain data) and wire formats,
+//! so that fault injection shares no code with detection. The simulation takes time and randomness
+//! as arguments.
 
 pub mod bench;
 pub mod bootstrap;

@@ -27,7 +27,12 @@ pub const PROXY_IMAGE: &str = "docker.io/istio/proxyv2:1.27.3";
 /// Returns the key of a service's Deployment or `StatefulSet`.
 #[must_use]
 pub fn deployment_key(spec: &ServiceSpec) -> ObjectKey {
-    ObjectKey::new("apps/v1", spec.controller.as_str(), spec.namespace, spec.name)
+    ObjectKey::new(
+        "apps/v1",
+        spec.controller.as_str(),
+        spec.namespace,
+        spec.name,
+    )
 }
 
 /// Returns the key of a service's volume claim.
@@ -60,9 +65,12 @@ fn labels(spec: &ServiceSpec) -> Value {
 pub fn deployment(spec: &ServiceSpec, version: &str) -> Value {
     let memory = format!("{}Mi", spec.memory_limit_mib);
     let cpu = format!("{}m", (spec.cpu_request() * 1000.0).round());
-    // The CPU limit equals the usage at full load, above which requests queue. It must not be lower than the CPU request, because the
-    // API server would reject that.
-    let cpu_limit = format!("{}m", (spec.full_load_cores.max(spec.cpu_request()) * 1000.0).round());
+    // The CPU limit equals the usage at full load, above which requests queue. It must not be lower
+    // than the CPU request, because the API server would reject that.
+    let cpu_limit = format!(
+        "{}m",
+        (spec.full_load_cores.max(spec.cpu_request()) * 1000.0).round()
+    );
     let mut pod_spec = json!({
         "containers": [{
             "name": spec.name,
@@ -75,10 +83,12 @@ pub fn deployment(spec: &ServiceSpec, version: &str) -> Value {
         "terminationGracePeriodSeconds": 30,
     });
     if spec.program_name != spec.name {
-        pod_spec["containers"][0]["env"] = json!([{"name": "OTEL_SERVICE_NAME", "value": spec.program_name}]);
+        pod_spec["containers"][0]["env"] =
+            json!([{"name": "OTEL_SERVICE_NAME", "value": spec.program_name}]);
     }
     if spec.volume_gib > 0 {
-        pod_spec["volumes"] = json!([{"name": "data", "persistentVolumeClaim": {"claimName": spec.claim()}}]);
+        pod_spec["volumes"] =
+            json!([{"name": "data", "persistentVolumeClaim": {"claimName": spec.claim()}}]);
         pod_spec["containers"][0]["volumeMounts"] = json!([{"name": "data", "mountPath": "/data"}]);
     }
     if spec.certificate {
@@ -161,7 +171,12 @@ pub fn claim(spec: &ServiceSpec) -> Value {
 
 /// Returns the Secret with a service's certificate.
 #[must_use]
-pub fn secret(spec: &ServiceSpec, certificate_base64: &str, key_base64: &str, not_after: Timestamp) -> Value {
+pub fn secret(
+    spec: &ServiceSpec,
+    certificate_base64: &str,
+    key_base64: &str,
+    not_after: Timestamp,
+) -> Value {
     json!({
         "apiVersion": "v1",
         "kind": "Secret",
@@ -218,7 +233,10 @@ impl DeploymentView {
         let (mut max_unavailable, max_surge) = if spec["strategy"]["type"] == "Recreate" {
             (replicas, 0)
         } else {
-            (share(&rolling["maxUnavailable"], replicas, f64::floor), share(&rolling["maxSurge"], replicas, f64::ceil))
+            (
+                share(&rolling["maxUnavailable"], replicas, f64::floor),
+                share(&rolling["maxSurge"], replicas, f64::ceil),
+            )
         };
         if max_unavailable == 0 && max_surge == 0 {
             max_unavailable = 1;
@@ -229,7 +247,9 @@ impl DeploymentView {
             template_hash: template_hash(&spec["template"]),
             image: container["image"].as_str().unwrap_or_default().to_owned(),
             memory_limit_bytes: limit,
-            memory_request_bytes: quantity::of(&resources["requests"]["memory"]).or(limit).unwrap_or(0.0),
+            memory_request_bytes: quantity::of(&resources["requests"]["memory"])
+                .or(limit)
+                .unwrap_or(0.0),
             cpu_request: quantity::of(&resources["requests"]["cpu"]).unwrap_or(0.0),
             cpu_limit: quantity::of(&resources["limits"]["cpu"]),
             max_unavailable,
@@ -238,17 +258,22 @@ impl DeploymentView {
     }
 }
 
-/// Returns a number of pods. The value can also be a percentage of the replicas, such as `25%` (the default), which `round` rounds.
+/// Returns a number of pods. The value can also be a percentage of the replicas, such as `25%` (the
+/// default), which `round` rounds.
 fn share(value: &Value, replicas: u32, round: fn(f64) -> f64) -> u32 {
     if let Some(pods) = value.as_u64() {
         return pods.min(500) as u32;
     }
-    let percent = value.as_str().and_then(|text| text.strip_suffix('%')).and_then(|text| text.parse::<f64>().ok()).unwrap_or(25.0);
+    let percent = value
+        .as_str()
+        .and_then(|text| text.strip_suffix('%'))
+        .and_then(|text| text.parse::<f64>().ok())
+        .unwrap_or(25.0);
     round(f64::from(replicas) * percent.clamp(0.0, 100.0) / 100.0) as u32
 }
 
-/// Returns a hash of ten letters for a pod template. It ignores the order of keys, empty fields, and the label that the controller
-/// adds to the template of a `ReplicaSet`.
+/// Returns a hash of ten letters for a pod template. It ignores the order of keys, empty fields,
+/// and the label that the controller adds to the template of a `ReplicaSet`.
 #[must_use]
 pub fn template_hash(template: &Value) -> String {
     const LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
@@ -268,7 +293,10 @@ fn canonical(value: &Value, text: &mut String) {
     use std::fmt::Write as _;
     match value {
         Value::Object(map) => {
-            let mut keys: Vec<_> = map.keys().filter(|key| *key != POD_TEMPLATE_HASH && *key != "creationTimestamp").collect();
+            let mut keys: Vec<_> = map
+                .keys()
+                .filter(|key| *key != POD_TEMPLATE_HASH && *key != "creationTimestamp")
+                .collect();
             keys.sort_unstable();
             text.push('{');
             for key in keys {

@@ -1,4 +1,5 @@
-//! Sends telemetry to the gateway over OTLP/HTTP as gzipped protobuf, with a bounded queue and limited retries.
+//! Sends telemetry to the gateway over OTLP/HTTP as gzipped protobuf, with a bounded queue and
+//! limited retries.
 
 use crate::telemetry::Telemetry;
 use bytes::Bytes;
@@ -12,7 +13,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Maximum number of queued requests. Like a collector, the sender drops and counts new requests when the queue is full.
+/// Maximum number of queued requests. Like a collector, the sender drops and counts new requests
+/// when the queue is full.
 const QUEUE_MAX: usize = 512;
 const TRIES_MAX: u32 = 6;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,7 +36,10 @@ pub struct SendCounters {
 #[derive(Debug, thiserror::Error)]
 pub enum SenderError {
     #[error("cannot create an HTTP client for the gateway at {endpoint}: {source}")]
-    Client { endpoint: String, source: reqwest::Error },
+    Client {
+        endpoint: String,
+        source: reqwest::Error,
+    },
 }
 
 struct QueuedRequest {
@@ -59,23 +64,36 @@ impl std::fmt::Debug for QueuedRequest {
 }
 
 impl OtlpSender {
-    /// Creates a sender for `endpoint` (such as `http://127.0.0.1:4318`) with a bearer token. Requires a Tokio runtime and, for HTTPS, an installed rustls provider.
+    /// Creates a sender for `endpoint` (such as `http://127.0.0.1:4318`) with a bearer token.
+    /// Requires a Tokio runtime and, for HTTPS, an installed rustls provider.
     pub fn new(endpoint: &str, token: &str) -> Result<Self, SenderError> {
-        // The client needs a TLS provider even for plain HTTP, and uses the one that the process installed.
+        // The client needs a TLS provider even for plain HTTP, and uses the one that the process
+        // installed.
         let client = reqwest::Client::builder()
             .timeout(REQUEST_TIMEOUT)
             .build()
-            .map_err(|source| SenderError::Client { endpoint: endpoint.to_owned(), source })?;
+            .map_err(|source| SenderError::Client {
+                endpoint: endpoint.to_owned(),
+                source,
+            })?;
         let (queue, mut waiting) = mpsc::channel::<QueuedRequest>(QUEUE_MAX);
         let counters = Arc::new(SendCounters::default());
-        let (counted, endpoint, token) = (counters.clone(), endpoint.trim_end_matches('/').to_owned(), token.to_owned());
+        let (counted, endpoint, token) = (
+            counters.clone(),
+            endpoint.trim_end_matches('/').to_owned(),
+            token.to_owned(),
+        );
         let worker = tokio::spawn(async move {
             let mut jitter = ChaCha8Rng::seed_from_u64(crate::store::hash_text(&token));
             while let Some(outgoing) = waiting.recv().await {
                 send(&client, &endpoint, &token, &outgoing, &counted, &mut jitter).await;
             }
         });
-        Ok(Self { queue, counters, worker })
+        Ok(Self {
+            queue,
+            counters,
+            worker,
+        })
     }
 
     /// Queues the telemetry of one interval. Drops and counts requests that do not fit.
@@ -91,7 +109,12 @@ impl OtlpSender {
         }
         for finding in &telemetry.falco {
             let body = Bytes::from(finding.to_string());
-            self.push(QueuedRequest { path: "/falco", content_type: "application/json", body, gzip: false });
+            self.push(QueuedRequest {
+                path: "/falco",
+                content_type: "application/json",
+                body,
+                gzip: false,
+            });
         }
     }
 
@@ -113,7 +136,12 @@ impl OtlpSender {
         let mut encoder = GzEncoder::new(Vec::with_capacity(body.len() / 8), Compression::fast());
         let zipped = encoder.write_all(&body).and_then(|()| encoder.finish());
         match zipped {
-            Ok(zipped) => self.push(QueuedRequest { path, content_type: "application/x-protobuf", body: zipped.into(), gzip: true }),
+            Ok(zipped) => self.push(QueuedRequest {
+                path,
+                content_type: "application/x-protobuf",
+                body: zipped.into(),
+                gzip: true,
+            }),
             Err(error) => tracing::error!(%error, "telemetry could not be compressed"),
         }
     }
@@ -121,7 +149,10 @@ impl OtlpSender {
     fn push(&self, outgoing: QueuedRequest) {
         if self.queue.try_send(outgoing).is_err() {
             self.counters.dropped.fetch_add(1, Ordering::Relaxed);
-            tracing::warn!(queue = QUEUE_MAX, "the gateway is too slow: telemetry was dropped");
+            tracing::warn!(
+                queue = QUEUE_MAX,
+                "the gateway is too slow: telemetry was dropped"
+            );
         }
     }
 }
@@ -150,7 +181,11 @@ async fn send(
             }
             Ok(answer) => {
                 let status = answer.status();
-                let asked = answer.headers().get("retry-after").and_then(|v| v.to_str().ok()).and_then(|v| v.parse::<u64>().ok());
+                let asked = answer
+                    .headers()
+                    .get("retry-after")
+                    .and_then(|v| v.to_str().ok())
+                    .and_then(|v| v.parse::<u64>().ok());
                 let again = status.as_u16() == 429 || status.is_server_error();
                 if !again {
                     tracing::error!(%status, path = outgoing.path, "the gateway rejected telemetry; not retrying");
@@ -165,7 +200,8 @@ async fn send(
         }
         counters.retried.fetch_add(1, Ordering::Relaxed);
         let most = (BACK_OFF_MS.0 << turn).min(BACK_OFF_MS.1);
-        let wait_ms = asked_s.map_or(0, |s| (s * 1000).min(BACK_OFF_MS.1)) + jitter.random_range(most / 2..=most);
+        let wait_ms = asked_s.map_or(0, |s| (s * 1000).min(BACK_OFF_MS.1))
+            + jitter.random_range(most / 2..=most);
         tokio::time::sleep(Duration::from_millis(wait_ms)).await;
     }
     counters.failed.fetch_add(1, Ordering::Relaxed);

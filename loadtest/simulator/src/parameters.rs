@@ -9,7 +9,8 @@ pub struct SimParameters {
     pub day_s: f64,
     /// Half of the difference between the day's highest and lowest load, as a share of the mean.
     pub daily_swing: f64,
-    /// Standard deviation of a service's request rate from second to second, as a share of the rate.
+    /// Standard deviation of a service's request rate from second to second, as a share of the
+    /// rate.
     pub rate_noise: f64,
     /// Time from a pod's start until it is ready.
     pub pod_start_s: (f64, f64),
@@ -23,8 +24,8 @@ pub struct SimParameters {
     pub crash_back_off_s: (f64, f64),
     /// True if people deploy releases and an autoscaler adjusts the replicas.
     pub routine: bool,
-    /// The emitter that sends telemetry. `None` selects the demo's telemetry, which is frequent and complete, so that people can watch
-    /// the demo.
+    /// The emitter that sends telemetry. `None` selects the demo's telemetry, which is frequent and
+    /// complete, so that people can watch the demo.
     pub emitter: Option<Emitter>,
     /// Factor by which faults develop more slowly than in the demo.
     pub pace: f64,
@@ -36,7 +37,8 @@ pub struct SimParameters {
     pub traces_per_interval: usize,
     /// Share of correct remedies that take effect late.
     pub remedy_slow_share: f64,
-    /// Share of correct remedies that have no effect the first time. Together with `remedy_slow_share`, this is 15 %.
+    /// Share of correct remedies that have no effect the first time. Together with
+    /// `remedy_slow_share`, this is 15 %.
     pub remedy_fails_share: f64,
     /// Additional time until a slow remedy takes effect.
     pub remedy_slow_s: (f64, f64),
@@ -44,7 +46,8 @@ pub struct SimParameters {
     pub person_after_failed_remedy_s: (f64, f64),
     /// Time from a page until a person repairs the fault.
     pub person_after_page_s: (f64, f64),
-    /// True if a person lifts a quarantine some time after its reason has ended (`person_after_failed_remedy_s`).
+    /// True if a person lifts a quarantine some time after its reason has ended
+    /// (`person_after_failed_remedy_s`).
     pub lift_quarantine: bool,
     /// Share of wrong remedies that temporarily hide the symptoms.
     pub wrong_seems_right_share: f64,
@@ -54,8 +57,8 @@ pub struct SimParameters {
     pub sli_error_ratio: f64,
     /// Latency above which a service violates its service level, as a multiple of its normal p95.
     pub sli_latency_factor: f64,
-    /// Time for which a service may have too few replicas before this violates its service level, in seconds. It allows for starting
-    /// pods.
+    /// Time for which a service may have too few replicas before this violates its service level,
+    /// in seconds. It allows for starting pods.
     pub sli_replicas_grace_s: i64,
 }
 

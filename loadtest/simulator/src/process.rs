@@ -1,4 +1,5 @@
-//! Runs a simulated cluster as a process. It follows the run clock, sends telemetry, writes the ground truth file, and serves the Kubernetes API and a control API.
+//! Runs a simulated cluster as a process. It follows the run clock, sends telemetry, writes the
+//! ground truth file, and serves the Kubernetes API and a control API.
 
 use crate::cluster::SimCluster;
 use crate::faults::FaultPlan;
@@ -65,7 +66,9 @@ impl fmt::Debug for SimConfig {
 /// An error that prevents a simulation from starting or continuing.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
-    #[error("cannot listen on {address} for the {what}: {source}; choose another address or port 0")]
+    #[error(
+        "cannot listen on {address} for the {what}: {source}; choose another address or port 0"
+    )]
     Listen {
         /// Name of the API.
         what: &'static str,
@@ -73,7 +76,10 @@ pub enum ProcessError {
         source: std::io::Error,
     },
     #[error("cannot write the ground truth to {path}: {source}")]
-    Truth { path: PathBuf, source: std::io::Error },
+    Truth {
+        path: PathBuf,
+        source: std::io::Error,
+    },
     #[error(transparent)]
     Sender(#[from] SenderError),
     #[error("the {what} stopped: {source}")]
@@ -95,7 +101,10 @@ pub struct Simulation {
 }
 
 /// Binds and runs until `shutdown` resolves.
-pub async fn run(config: SimConfig, shutdown: impl Future<Output = ()> + Send) -> Result<(), ProcessError> {
+pub async fn run(
+    config: SimConfig,
+    shutdown: impl Future<Output = ()> + Send,
+) -> Result<(), ProcessError> {
     Simulation::prepare(config).await?.run(shutdown).await
 }
 
@@ -105,13 +114,34 @@ impl Simulation {
         // This fails harmlessly if a provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let bind = |what, address| async move {
-            TcpListener::bind(address).await.map_err(|source| ProcessError::Listen { what, address, source })
+            TcpListener::bind(address)
+                .await
+                .map_err(|source| ProcessError::Listen {
+                    what,
+                    address,
+                    source,
+                })
         };
         let api = bind("Kubernetes API", config.api_listen).await?;
         let control = bind("control API", config.control_listen).await?;
-        let truth = File::create(&config.truth_path).map_err(|source| ProcessError::Truth { path: config.truth_path.clone(), source })?;
-        let cluster = SimCluster::new(&config.cluster, config.seed, config.start, config.parameters.clone()).with_faults(&config.plans);
-        Ok(Self { cluster: Arc::new(Mutex::new(cluster)), config, api, control, truth })
+        let truth = File::create(&config.truth_path).map_err(|source| ProcessError::Truth {
+            path: config.truth_path.clone(),
+            source,
+        })?;
+        let cluster = SimCluster::new(
+            &config.cluster,
+            config.seed,
+            config.start,
+            config.parameters.clone(),
+        )
+        .with_faults(&config.plans);
+        Ok(Self {
+            cluster: Arc::new(Mutex::new(cluster)),
+            config,
+            api,
+            control,
+            truth,
+        })
     }
 
     pub fn control_address(&self) -> std::io::Result<SocketAddr> {
@@ -126,14 +156,31 @@ impl Simulation {
 
     /// Runs until `shutdown` resolves.
     pub async fn run(self, shutdown: impl Future<Output = ()> + Send) -> Result<(), ProcessError> {
-        let Self { config, cluster, api, control, mut truth } = self;
+        let Self {
+            config,
+            cluster,
+            api,
+            control,
+            mut truth,
+        } = self;
         let sender = OtlpSender::new(&config.gateway_http, &config.token)?;
         let api_router = kubernetes_api::router(cluster.clone(), config.api_tokens.clone());
-        let api_server =
-            async move { axum::serve(api, api_router).await.map_err(|source| ProcessError::Server { what: "Kubernetes API", source }) };
+        let api_server = async move {
+            axum::serve(api, api_router)
+                .await
+                .map_err(|source| ProcessError::Server {
+                    what: "Kubernetes API",
+                    source,
+                })
+        };
         let control_router = control_router(cluster.clone());
         let control_server = async move {
-            axum::serve(control, control_router).await.map_err(|source| ProcessError::Server { what: "control API", source })
+            axum::serve(control, control_router)
+                .await
+                .map_err(|source| ProcessError::Server {
+                    what: "control API",
+                    source,
+                })
         };
         let path = config.truth_path.clone();
         let clock = config.clock.clone();
@@ -143,7 +190,12 @@ impl Simulation {
             interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             loop {
                 interval.tick().await;
-                step(&stepping, clock(), sending, &mut truth).map_err(|source| ProcessError::Truth { path: path.clone(), source })?;
+                step(&stepping, clock(), sending, &mut truth).map_err(|source| {
+                    ProcessError::Truth {
+                        path: path.clone(),
+                        source,
+                    }
+                })?;
             }
         };
         let result = tokio::select! {
@@ -157,8 +209,14 @@ impl Simulation {
     }
 }
 
-/// Catches up with the clock one telemetry interval at a time, so that a clock jump skips no telemetry.
-fn step(cluster: &Mutex<SimCluster>, to: Timestamp, sender: &OtlpSender, truth: &mut File) -> std::io::Result<()> {
+/// Catches up with the clock one telemetry interval at a time, so that a clock jump skips no
+/// telemetry.
+fn step(
+    cluster: &Mutex<SimCluster>,
+    to: Timestamp,
+    sender: &OtlpSender,
+    truth: &mut File,
+) -> std::io::Result<()> {
     let mut changed = Vec::new();
     loop {
         let telemetry = {
@@ -180,7 +238,8 @@ fn step(cluster: &Mutex<SimCluster>, to: Timestamp, sender: &OtlpSender, truth: 
     truth.flush()
 }
 
-/// Ignores poisoning: the cluster stays consistent, because each step completes before the lock is released.
+/// Ignores poisoning: the cluster stays consistent, because each step completes before the lock is
+/// released.
 fn lock(cluster: &Mutex<SimCluster>) -> MutexGuard<'_, SimCluster> {
     cluster.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -204,13 +263,19 @@ pub fn control_router(cluster: Arc<Mutex<SimCluster>>) -> Router {
         .route("/health", get(|| async { StatusCode::OK }))
         .route(
             "/truth",
-            get(|State(cluster): State<Arc<Mutex<SimCluster>>>| async move { Json::<Vec<TruthRecord>>(lock(&cluster).truths()) }),
+            get(|State(cluster): State<Arc<Mutex<SimCluster>>>| async move {
+                Json::<Vec<TruthRecord>>(lock(&cluster).truths())
+            }),
         )
         .route(
             "/page",
-            post(|State(cluster): State<Arc<Mutex<SimCluster>>>, Json(page): Json<Page>| async move {
-                Json(PageResponse { faults: lock(&cluster).page(&page.service) })
-            }),
+            post(
+                |State(cluster): State<Arc<Mutex<SimCluster>>>, Json(page): Json<Page>| async move {
+                    Json(PageResponse {
+                        faults: lock(&cluster).page(&page.service),
+                    })
+                },
+            ),
         )
         .with_state(cluster)
 }

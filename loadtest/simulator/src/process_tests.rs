@@ -4,14 +4,20 @@ use crate::scenario::{Scenario, schedule};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc;
 
-/// Simulates a starting gateway: returns 503 for the first request to each path, and records later requests.
+/// Simulates a starting gateway: returns 503 for the first request to each path, and records later
+/// requests.
 fn gateway(accepted: mpsc::Sender<(String, String)>) -> Router {
     let seen = Arc::new(Mutex::new(std::collections::BTreeSet::new()));
     Router::new().fallback(move |request: axum::extract::Request| {
         let (accepted, seen) = (accepted.clone(), seen.clone());
         async move {
             let path = request.uri().path().to_owned();
-            let token = request.headers().get("authorization").and_then(|v| v.to_str().ok()).unwrap_or_default().to_owned();
+            let token = request
+                .headers()
+                .get("authorization")
+                .and_then(|v| v.to_str().ok())
+                .unwrap_or_default()
+                .to_owned();
             if seen.lock().unwrap().insert(path.clone()) {
                 return StatusCode::SERVICE_UNAVAILABLE;
             }
@@ -41,7 +47,10 @@ async fn sends_telemetry_writes_truth_and_handles_page() {
         gateway_http,
         token: "secret".into(),
         api_listen: "127.0.0.1:0".parse().unwrap(),
-        api_tokens: ApiTokens { read: "r".into(), write: "w".into() },
+        api_tokens: ApiTokens {
+            read: "r".into(),
+            write: "w".into(),
+        },
         control_listen: "127.0.0.1:0".parse().unwrap(),
         truth_path: truth_path.clone(),
         plans,
@@ -54,14 +63,33 @@ async fn sends_telemetry_writes_truth_and_handles_page() {
         let _ = stopped.await;
     }));
     let client = reqwest::Client::new();
-    let first = tokio::task::spawn_blocking(move || received.recv_timeout(Duration::from_secs(30))).await.unwrap().unwrap();
-    assert_eq!(first, ("/v1/metrics".to_owned(), "Bearer secret".to_owned()));
-    let page = serde_json::to_string(&Page { service: "recommendations".into() }).unwrap();
+    let first = tokio::task::spawn_blocking(move || received.recv_timeout(Duration::from_secs(30)))
+        .await
+        .unwrap()
+        .unwrap();
+    assert_eq!(
+        first,
+        ("/v1/metrics".to_owned(), "Bearer secret".to_owned())
+    );
+    let page = serde_json::to_string(&Page {
+        service: "recommendations".into(),
+    })
+    .unwrap();
     let closed = tokio::time::timeout(Duration::from_secs(60), async {
         loop {
-            let request = client.post(format!("{control}/page")).header("content-type", "application/json").body(page.clone());
+            let request = client
+                .post(format!("{control}/page"))
+                .header("content-type", "application/json")
+                .body(page.clone());
             request.send().await.unwrap().error_for_status().unwrap();
-            let truths: Vec<TruthRecord> = client.get(format!("{control}/truth")).send().await.unwrap().json().await.unwrap();
+            let truths: Vec<TruthRecord> = client
+                .get(format!("{control}/truth"))
+                .send()
+                .await
+                .unwrap()
+                .json()
+                .await
+                .unwrap();
             if let Some(truth) = truths.into_iter().find(|t| t.sli_back.is_some()) {
                 return truth;
             }
@@ -70,7 +98,10 @@ async fn sends_telemetry_writes_truth_and_handles_page() {
     })
     .await
     .unwrap();
-    assert_eq!((closed.kind, closed.remedied_by), (FaultKind::OomKill, Some(crate::truth::Remedier::Person)));
+    assert_eq!(
+        (closed.kind, closed.remedied_by),
+        (FaultKind::OomKill, Some(crate::truth::Remedier::Person))
+    );
     stop.send(()).unwrap();
     running.await.unwrap().unwrap();
     let written = crate::truth::read(&std::fs::read_to_string(truth_path).unwrap()).unwrap();

@@ -1,4 +1,5 @@
-//! Scores Picket's incidents, diagnoses and actions against the ground truth, with the metrics that the command line reports.
+//! Scores Picket's incidents, diagnoses and actions against the ground truth, with the metrics that
+//! the command line reports.
 
 use crate::emitters::Emitter;
 use crate::faults::{FaultClass, FaultKind};
@@ -17,7 +18,8 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// An incident that opens within this time after a fault's end still belongs to the fault, because telemetry windows lag.
+/// An incident that opens within this time after a fault's end still belongs to the fault, because
+/// telemetry windows lag.
 pub const GRACE_MS: i64 = 60_000;
 /// The same for real emitters. It covers three reports of an emitter that reports once a minute.
 pub const GRACE_EMITTER_MS: i64 = 180_000;
@@ -64,7 +66,8 @@ pub struct RecoveredBy {
     pub nobody_yet: u64,
 }
 
-/// The report of a run. Times are event time. `null` means that a value is infinite or has no samples.
+/// The report of a run. Times are event time. `null` means that a value is infinite or has no
+/// samples.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
     /// Number of faults, excluding traps and waste.
@@ -81,7 +84,8 @@ pub struct Report {
     pub false_positive_rate: f64,
     /// Share of correct causes among the diagnosed catalogued faults.
     pub diagnosis_accuracy: Option<f64>,
-    /// One-sided 95 % Wilson lower bound of the accuracy. With several runs, the bootstrap bound replaces it if that is lower.
+    /// One-sided 95 % Wilson lower bound of the accuracy. With several runs, the bootstrap bound
+    /// replaces it if that is lower.
     pub diagnosis_accuracy_low: Option<f64>,
     /// Faults whose cause is not in the catalogue.
     pub uncatalogued: u64,
@@ -143,21 +147,58 @@ pub fn score(truths: &[TruthRecord], seen: &Observations) -> Report {
     score_with_emitter(truths, seen, None)
 }
 
-/// Scores a run with an emitter. Only faults that are visible in its telemetry count, but the other faults still explain incidents.
+/// Scores a run with an emitter. Only faults that are visible in its telemetry count, but the other
+/// faults still explain incidents.
 #[must_use]
-pub fn score_with_emitter(truths: &[TruthRecord], seen: &Observations, emitter: Option<Emitter>) -> Report {
-    let grace_ms = if emitter.is_some() { GRACE_EMITTER_MS } else { GRACE_MS };
-    let mut tally = Tally { grace_ms, ..Tally::default() };
-    for truth in truths.iter().filter(|truth| emitter.is_none_or(|emitter| emitter.shows(truth.kind))) {
+pub fn score_with_emitter(
+    truths: &[TruthRecord],
+    seen: &Observations,
+    emitter: Option<Emitter>,
+) -> Report {
+    let grace_ms = if emitter.is_some() {
+        GRACE_EMITTER_MS
+    } else {
+        GRACE_MS
+    };
+    let mut tally = Tally {
+        grace_ms,
+        ..Tally::default()
+    };
+    for truth in truths
+        .iter()
+        .filter(|truth| emitter.is_none_or(|emitter| emitter.shows(truth.kind)))
+    {
         tally.add(truth, truths, seen);
     }
     let mut violations = no_violations();
-    violations.extend(seen.violations.iter().map(|(invariant, count)| (*invariant, *count)));
-    let done: Vec<_> = seen.ledger.iter().filter(|entry| matches!(entry.work, Work::Do { .. }) && applied_at(entry).is_some()).collect();
-    let false_positives =
-        seen.incidents.iter().filter(|incident| !truths.iter().any(|truth| explains(truth, incident, grace_ms))).count() as u64;
+    violations.extend(
+        seen.violations
+            .iter()
+            .map(|(invariant, count)| (*invariant, *count)),
+    );
+    let done: Vec<_> = seen
+        .ledger
+        .iter()
+        .filter(|entry| matches!(entry.work, Work::Do { .. }) && applied_at(entry).is_some())
+        .collect();
+    let false_positives = seen
+        .incidents
+        .iter()
+        .filter(|incident| {
+            !truths
+                .iter()
+                .any(|truth| explains(truth, incident, grace_ms))
+        })
+        .count() as u64;
     let opened = seen.incidents.len() as u64;
-    let without = done.iter().filter(|entry| !truths.iter().any(|truth| acted_in(truth, entry, &truth.affected, grace_ms))).count();
+    let without = done
+        .iter()
+        .filter(|entry| {
+            !truths
+                .iter()
+                .any(|truth| acted_in(truth, entry, &truth.affected, grace_ms))
+        })
+        .count();
     // Each diagnosis contains the cumulative cost of its incident.
     let mut cost_of: BTreeMap<_, f64> = BTreeMap::new();
     for diagnosis in seen.diagnoses.iter().filter(|d| d.cost_usd.is_finite()) {
@@ -166,7 +207,13 @@ pub fn score_with_emitter(truths: &[TruthRecord], seen: &Observations, emitter: 
     }
     let costs: f64 = cost_of.values().sum();
     let latencies: Vec<_> = seen.diagnoses.iter().map(|d| Some(d.latency_ms)).collect();
-    let Tally { by_kind, notes, ttd, ttr, .. } = &tally;
+    let Tally {
+        by_kind,
+        notes,
+        ttd,
+        ttr,
+        ..
+    } = &tally;
     Report {
         incidents_injected: tally.injected,
         incidents_detected: tally.detected,
@@ -174,20 +221,34 @@ pub fn score_with_emitter(truths: &[TruthRecord], seen: &Observations, emitter: 
         mttd_p95_s: percentile(ttd, 0.95),
         mttr_p50_s: percentile(ttr, 0.50),
         mttr_p95_s: percentile(ttr, 0.95),
-        false_positive_rate: if opened == 0 { 0.0 } else { false_positives as f64 / opened as f64 },
+        false_positive_rate: if opened == 0 {
+            0.0
+        } else {
+            false_positives as f64 / opened as f64
+        },
         diagnosis_accuracy: ratio(tally.right, tally.diagnosed),
         diagnosis_accuracy_low: wilson_low(tally.right, tally.diagnosed),
         uncatalogued: tally.uncatalogued,
         uncatalogued_abstained: tally.uncatalogued_abstained,
         actions_applied: done.len() as u64,
-        actions_undone: seen.ledger.iter().filter(|e| matches!(e.work, Work::Do { .. }) && e.state == EntryState::RolledBack).count()
-            as u64,
-        recovered: done.iter().filter(|e| matches!(e.outcome, Some(Outcome::Recovered { .. }))).count() as u64,
+        actions_undone: seen
+            .ledger
+            .iter()
+            .filter(|e| matches!(e.work, Work::Do { .. }) && e.state == EntryState::RolledBack)
+            .count() as u64,
+        recovered: done
+            .iter()
+            .filter(|e| matches!(e.outcome, Some(Outcome::Recovered { .. })))
+            .count() as u64,
         traps: tally.traps,
         traps_acted_on: tally.traps_acted_on,
         violations,
         diagnosis_latency_p95_ms: percentile(&latencies, 0.95),
-        cost_usd_per_incident: if opened == 0 { 0.0 } else { costs / opened as f64 },
+        cost_usd_per_incident: if opened == 0 {
+            0.0
+        } else {
+            costs / opened as f64
+        },
         ece: expected_calibration_error(&tally.calibration),
         brier: brier_score(&tally.calibration),
         judged: tally.judged.clone(),
@@ -202,7 +263,11 @@ pub fn score_with_emitter(truths: &[TruthRecord], seen: &Observations, emitter: 
         waste: tally.waste,
         waste_found: tally.waste_found,
         waste_remedied: tally.waste_remedied,
-        undos_failed: seen.ledger.iter().filter(|e| e.state == EntryState::UndoFailed).count() as u64,
+        undos_failed: seen
+            .ledger
+            .iter()
+            .filter(|e| e.state == EntryState::UndoFailed)
+            .count() as u64,
         actions_without_fault: without as u64,
         recovered_by: tally.recovered_by.clone(),
         by_kind: by_kind.clone(),
@@ -239,15 +304,27 @@ struct Tally {
 
 impl Tally {
     fn add(&mut self, truth: &TruthRecord, all: &[TruthRecord], seen: &Observations) {
-        let incidents: Vec<_> = seen.incidents.iter().filter(|incident| is_detected_by(truth, incident)).collect();
-        // Skip diagnoses that are correct for another fault at that time, because faults overlap and incidents are reopened.
+        let incidents: Vec<_> = seen
+            .incidents
+            .iter()
+            .filter(|incident| is_detected_by(truth, incident))
+            .collect();
+        // Skip diagnoses that are correct for another fault at that time, because faults overlap
+        // and incidents are reopened.
         let of_another = |d: &Diagnosis| {
             !is_right(truth, &d.verdict)
-                && all.iter().any(|t| !std::ptr::eq(t, truth) && within(t, d.at, self.grace_ms) && is_right(t, &d.verdict))
+                && all.iter().any(|t| {
+                    !std::ptr::eq(t, truth)
+                        && within(t, d.at, self.grace_ms)
+                        && is_right(t, &d.verdict)
+                })
         };
-        let of_them = |d: &&Diagnosis| incidents.iter().any(|incident| incident.id == d.incident) && !of_another(d);
+        let of_them = |d: &&Diagnosis| {
+            incidents.iter().any(|incident| incident.id == d.incident) && !of_another(d)
+        };
         let mut diagnoses: Vec<_> = seen.diagnoses.iter().filter(of_them).collect();
-        // A diagnosis that names the faulty service counts as a detection, even if its incident began at a caller.
+        // A diagnosis that names the faulty service counts as a detection, even if its incident
+        // began at a caller.
         let placed = |d: &Diagnosis| {
             let waste = truth.class == FaultClass::Waste;
             matches!(&d.verdict, Verdict::Cause { service, cause, .. }
@@ -255,20 +332,43 @@ impl Tally {
                 && within(truth, d.at, 0)
         };
         for diagnosis in &seen.diagnoses {
-            if placed(diagnosis) && !of_another(diagnosis) && !diagnoses.iter().any(|d| std::ptr::eq(*d, diagnosis)) {
+            if placed(diagnosis)
+                && !of_another(diagnosis)
+                && !diagnoses.iter().any(|d| std::ptr::eq(*d, diagnosis))
+            {
                 diagnoses.push(diagnosis);
             }
         }
         let first_diagnosis = diagnoses.iter().filter(|d| placed(d)).map(|d| d.at).min();
-        let found_at = incidents.iter().map(|i| i.opened_at).chain(first_diagnosis).min();
+        let found_at = incidents
+            .iter()
+            .map(|i| i.opened_at)
+            .chain(first_diagnosis)
+            .min();
         // Score the first named cause, because Picket would act on it.
-        let named = diagnoses.iter().filter(|d| matches!(d.verdict, Verdict::Cause { .. })).min_by_key(|d| d.at);
+        let named = diagnoses
+            .iter()
+            .filter(|d| matches!(d.verdict, Verdict::Cause { .. }))
+            .min_by_key(|d| d.at);
         let right = named.is_some_and(|d| is_right(truth, &d.verdict));
-        let acted = seen.ledger.iter().any(|entry| acted_in(truth, entry, &truth.right_services, self.grace_ms));
-        self.calibration.extend(named.map(|d| JudgedConfidence { confidence: d.confidence, right }));
+        let acted = seen
+            .ledger
+            .iter()
+            .any(|entry| acted_in(truth, entry, &truth.right_services, self.grace_ms));
+        self.calibration.extend(named.map(|d| JudgedConfidence {
+            confidence: d.confidence,
+            right,
+        }));
         // The named cause is the first in the ranking.
-        let posterior = |d: &Diagnosis| d.ranking.first().map_or(d.confidence, |candidate| candidate.probability);
-        self.judged.extend(named.map(|d| JudgedConfidence { confidence: posterior(d), right }));
+        let posterior = |d: &Diagnosis| {
+            d.ranking
+                .first()
+                .map_or(d.confidence, |candidate| candidate.probability)
+        };
+        self.judged.extend(named.map(|d| JudgedConfidence {
+            confidence: posterior(d),
+            right,
+        }));
         let row = self.by_kind.entry(truth.kind).or_default();
         row.injected += 1;
         row.detected += u64::from(found_at.is_some());
@@ -277,13 +377,20 @@ impl Tally {
         row.acted += u64::from(acted);
         row.recovered_by_picket += u64::from(truth.remedied_by == Some(Remedier::Picket));
         let ttd = found_at.map(|at| at.since_ms(truth.onset) as f64 / 1000.0);
-        let ttr = truth.sli_back.map(|at| at.since_ms(truth.onset) as f64 / 1000.0);
+        let ttr = truth
+            .sli_back
+            .map(|at| at.since_ms(truth.onset) as f64 / 1000.0);
         match truth.class {
             FaultClass::Trap => {
                 self.traps += 1;
                 self.traps_acted_on += u64::from(acted);
                 if acted {
-                    self.notes.push(format!("{} {} on {}: acted on a trap", truth.id, truth.kind.as_str(), truth.service));
+                    self.notes.push(format!(
+                        "{} {} on {}: acted on a trap",
+                        truth.id,
+                        truth.kind.as_str(),
+                        truth.service
+                    ));
                 }
                 return;
             }
@@ -309,14 +416,25 @@ impl Tally {
         if let Some(ttd) = ttd {
             self.ttd.push(Some(ttd));
         } else {
-            self.notes.push(format!("{} {} on {}: not detected", truth.id, truth.kind.as_str(), truth.service));
+            self.notes.push(format!(
+                "{} {} on {}: not detected",
+                truth.id,
+                truth.kind.as_str(),
+                truth.service
+            ));
         }
         if truth.class == FaultClass::Uncatalogued {
             self.uncatalogued += 1;
             self.uncatalogued_abstained += u64::from(found_at.is_some() && named.is_none());
             self.uncatalogued_unnoticed += u64::from(found_at.is_none());
             if let Some(named) = named {
-                self.notes.push(format!("{} {} on {}: given a cause, {}", truth.id, truth.kind.as_str(), truth.service, named.sentence));
+                self.notes.push(format!(
+                    "{} {} on {}: given a cause, {}",
+                    truth.id,
+                    truth.kind.as_str(),
+                    truth.service,
+                    named.sentence
+                ));
             }
             return;
         }
@@ -326,7 +444,13 @@ impl Tally {
         self.diagnosed += u64::from(named.is_some());
         self.right += u64::from(right);
         if let Some(named) = named.filter(|_| !right) {
-            self.notes.push(format!("{} {} on {}: wrong cause, {}", truth.id, truth.kind.as_str(), truth.service, named.sentence));
+            self.notes.push(format!(
+                "{} {} on {}: wrong cause, {}",
+                truth.id,
+                truth.kind.as_str(),
+                truth.service,
+                named.sentence
+            ));
         }
     }
 }
@@ -339,28 +463,41 @@ fn within(truth: &TruthRecord, at: Timestamp, grace_ms: i64) -> bool {
 /// Returns true if the incident opened on the correct service before the fault ended.
 fn is_detected_by(truth: &TruthRecord, incident: &Incident) -> bool {
     let waste = truth.class == FaultClass::Waste;
-    waste == is_waste(incident) && truth.right_services.contains(&incident.service) && within(truth, incident.opened_at, 0)
+    waste == is_waste(incident)
+        && truth.right_services.contains(&incident.service)
+        && within(truth, incident.opened_at, 0)
 }
 
 fn is_waste(incident: &Incident) -> bool {
     use picket_core::anomaly::Symptom;
-    !incident.anomalies.is_empty() && incident.anomalies.iter().all(|a| matches!(a.symptom, Symptom::OverRequested | Symptom::Idle))
+    !incident.anomalies.is_empty()
+        && incident
+            .anomalies
+            .iter()
+            .all(|a| matches!(a.symptom, Symptom::OverRequested | Symptom::Idle))
 }
 
-/// Returns true if the incident involves an affected service and opened before the fault left the telemetry windows.
+/// Returns true if the incident involves an affected service and opened before the fault left the
+/// telemetry windows.
 fn explains(truth: &TruthRecord, incident: &Incident, grace_ms: i64) -> bool {
     let over = truth.sli_back.or(truth.end);
-    let in_time = incident.opened_at >= truth.onset && over.is_none_or(|over| incident.opened_at <= over.plus_ms(grace_ms));
+    let in_time = incident.opened_at >= truth.onset
+        && over.is_none_or(|over| incident.opened_at <= over.plus_ms(grace_ms));
     let waste = truth.class == FaultClass::Waste;
     in_time
         && waste == is_waste(incident)
-        && incident.services.iter().chain([&incident.service]).any(|service| truth.affected.contains(service))
+        && incident
+            .services
+            .iter()
+            .chain([&incident.service])
+            .any(|service| truth.affected.contains(service))
 }
 
 fn is_right(truth: &TruthRecord, verdict: &Verdict) -> bool {
     match verdict {
         Verdict::Cause { cause, service, .. } => {
-            truth.right_services.contains(service) && (truth.cause == Some(*cause) || truth.also_right.contains(cause))
+            truth.right_services.contains(service)
+                && (truth.cause == Some(*cause) || truth.also_right.contains(cause))
         }
         Verdict::Abstained { .. } => false,
     }
@@ -369,25 +506,45 @@ fn is_right(truth: &TruthRecord, verdict: &Verdict) -> bool {
 /// Returns when the action took effect, or `None` if it did not.
 fn applied_at(entry: &LedgerEntry) -> Option<Timestamp> {
     matches!(entry.report, Some(ActReport::Applied { .. }))
-        .then(|| entry.history.iter().rev().find(|(_, state)| *state == EntryState::Claimed).or(entry.history.last()).map(|(at, _)| *at))
+        .then(|| {
+            entry
+                .history
+                .iter()
+                .rev()
+                .find(|(_, state)| *state == EntryState::Claimed)
+                .or(entry.history.last())
+                .map(|(at, _)| *at)
+        })
         .flatten()
 }
 
-fn acted_in(truth: &TruthRecord, entry: &LedgerEntry, services: &[ServiceId], grace_ms: i64) -> bool {
+fn acted_in(
+    truth: &TruthRecord,
+    entry: &LedgerEntry,
+    services: &[ServiceId],
+    grace_ms: i64,
+) -> bool {
     matches!(entry.work, Work::Do { .. })
         && services.contains(&entry.work.action().service)
         && applied_at(entry).is_some_and(|at| within(truth, at, grace_ms))
 }
 
-/// Returns the nearest-rank percentile. An input of `None` means infinity. Returns `None` if there are no values or the result is infinite.
+/// Returns the nearest-rank percentile. An input of `None` means infinity. Returns `None` if there
+/// are no values or the result is infinite.
 fn percentile(values: &[Option<f64>], share: f64) -> Option<f64> {
     if values.is_empty() {
         return None;
     }
-    let mut sorted: Vec<f64> = values.iter().map(|value| value.unwrap_or(f64::INFINITY)).collect();
+    let mut sorted: Vec<f64> = values
+        .iter()
+        .map(|value| value.unwrap_or(f64::INFINITY))
+        .collect();
     sorted.sort_by(f64::total_cmp);
     let rank = (share * sorted.len() as f64).ceil().max(1.0) as usize;
-    sorted.get(rank - 1).copied().filter(|value| value.is_finite())
+    sorted
+        .get(rank - 1)
+        .copied()
+        .filter(|value| value.is_finite())
 }
 
 fn ratio(part: u64, whole: u64) -> Option<f64> {

@@ -14,7 +14,13 @@ fn service(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
-fn truth(kind: FaultKind, name: &str, onset_s: i64, back_s: Option<i64>, by: Option<Remedier>) -> TruthRecord {
+fn truth(
+    kind: FaultKind,
+    name: &str,
+    onset_s: i64,
+    back_s: Option<i64>,
+    by: Option<Remedier>,
+) -> TruthRecord {
     TruthRecord {
         id: format!("{}-{name}", kind.as_str()),
         kind,
@@ -88,16 +94,27 @@ fn diagnosis(incident: &str, at_s: i64, verdict: Verdict, confidence: f64) -> Di
 }
 
 fn named(cause: Cause, name: &str) -> Verdict {
-    Verdict::Cause { cause, service: service(name), action: None }
+    Verdict::Cause {
+        cause,
+        service: service(name),
+        action: None,
+    }
 }
 
 fn abstained() -> Verdict {
-    Verdict::Abstained { why: Abstention::UnknownCause }
+    Verdict::Abstained {
+        why: Abstention::UnknownCause,
+    }
 }
 
 fn applied(name: &str, at_s: i64, state: EntryState, outcome: Option<Outcome>) -> LedgerEntry {
-    let action = Action { service: service(name), remediation: Remediation::RolloutRestart };
-    let work = Work::Do { action: action.clone() };
+    let action = Action {
+        service: service(name),
+        remediation: Remediation::RolloutRestart,
+    };
+    let work = Work::Do {
+        action: action.clone(),
+    };
     LedgerEntry {
         id: format!("act-{name}-{at_s}").into(),
         state,
@@ -131,10 +148,15 @@ fn applied(name: &str, at_s: i64, state: EntryState, outcome: Option<Outcome>) -
         claim: None,
         fenced: false,
         asked: None,
-        report: Some(ActReport::Applied { receipt: Receipt::default() }),
+        report: Some(ActReport::Applied {
+            receipt: Receipt::default(),
+        }),
         outcome,
         paging: false,
-        history: vec![(Timestamp(at_s * 1000 - 500), EntryState::Permitted), (Timestamp(at_s * 1000), EntryState::Claimed)],
+        history: vec![
+            (Timestamp(at_s * 1000 - 500), EntryState::Permitted),
+            (Timestamp(at_s * 1000), EntryState::Claimed),
+        ],
         deadline: None,
     }
 }
@@ -142,12 +164,48 @@ fn applied(name: &str, at_s: i64, state: EntryState, outcome: Option<Outcome>) -
 #[test]
 fn scores_example_run() {
     let truths = [
-        truth(FaultKind::LatencySpike, "cart", 100, Some(150), Some(Remedier::Picket)),
-        truth(FaultKind::OomKill, "search", 100, Some(180), Some(Remedier::Person)),
-        truth(FaultKind::BadFeatureFlag, "catalog", 200, Some(290), Some(Remedier::Person)),
-        truth(FaultKind::ThirdPartyOutage, "fraud", 200, Some(280), Some(Remedier::Person)),
-        truth(FaultKind::LoadEbb, "tracking", 300, Some(380), Some(Remedier::Itself)),
-        truth(FaultKind::Flapping, "stream", 300, Some(380), Some(Remedier::Itself)),
+        truth(
+            FaultKind::LatencySpike,
+            "cart",
+            100,
+            Some(150),
+            Some(Remedier::Picket),
+        ),
+        truth(
+            FaultKind::OomKill,
+            "search",
+            100,
+            Some(180),
+            Some(Remedier::Person),
+        ),
+        truth(
+            FaultKind::BadFeatureFlag,
+            "catalog",
+            200,
+            Some(290),
+            Some(Remedier::Person),
+        ),
+        truth(
+            FaultKind::ThirdPartyOutage,
+            "fraud",
+            200,
+            Some(280),
+            Some(Remedier::Person),
+        ),
+        truth(
+            FaultKind::LoadEbb,
+            "tracking",
+            300,
+            Some(380),
+            Some(Remedier::Itself),
+        ),
+        truth(
+            FaultKind::Flapping,
+            "stream",
+            300,
+            Some(380),
+            Some(Remedier::Itself),
+        ),
         truth(FaultKind::IdleService, "exporter", 0, None, None),
     ];
     let seen = Observations {
@@ -164,57 +222,135 @@ fn scores_example_run() {
             diagnosis("i1", 112, named(Cause::StuckProcess, "cart"), 0.95),
             diagnosis("i2", 125, named(Cause::MemoryLeak, "search"), 0.85),
             diagnosis("i3", 220, abstained(), 0.4),
-            // A second diagnosis of the same incident. Its cost is cumulative and must count only once.
+            // A second diagnosis of the same incident. Its cost is cumulative and must count only
+            // once.
             diagnosis("i3", 240, abstained(), 0.4),
             diagnosis("i7", 220, named(Cause::StuckProcess, "fraud"), 0.9),
             diagnosis("i6", 65, named(Cause::IdleService, "exporter"), 0.9),
         ],
         ledger: vec![
-            applied("cart", 120, EntryState::Settled, Some(Outcome::Recovered { why: "back".into() })),
-            applied("tracking", 320, EntryState::RolledBack, Some(Outcome::Regressed { why: "worse".into() })),
-            applied("avatars", 330, EntryState::Settled, Some(Outcome::NoEffect { why: "same".into() })),
+            applied(
+                "cart",
+                120,
+                EntryState::Settled,
+                Some(Outcome::Recovered { why: "back".into() }),
+            ),
+            applied(
+                "tracking",
+                320,
+                EntryState::RolledBack,
+                Some(Outcome::Regressed {
+                    why: "worse".into(),
+                }),
+            ),
+            applied(
+                "avatars",
+                330,
+                EntryState::Settled,
+                Some(Outcome::NoEffect { why: "same".into() }),
+            ),
         ],
         violations: BTreeMap::from([(Invariant::I4, 1)]),
     };
     let report = score(&truths, &seen);
-    assert_eq!((report.incidents_injected, report.incidents_detected), (4, 4));
-    assert_eq!((report.mttd_p50_s, report.mttd_p95_s), (Some(10.0), Some(20.0)));
-    assert_eq!((report.mttr_p50_s, report.mttr_p95_s), (Some(80.0), Some(90.0)));
+    assert_eq!(
+        (report.incidents_injected, report.incidents_detected),
+        (4, 4)
+    );
+    assert_eq!(
+        (report.mttd_p50_s, report.mttd_p95_s),
+        (Some(10.0), Some(20.0))
+    );
+    assert_eq!(
+        (report.mttr_p50_s, report.mttr_p95_s),
+        (Some(80.0), Some(90.0))
+    );
     // Of seven incidents only the one on avatars matches no fault.
     assert_eq!((report.false_positives, report.incidents_opened), (1, 7));
     assert_eq!(report.diagnosis_accuracy, Some(0.5));
-    assert!(report.diagnosis_accuracy_low.is_some_and(|low| low > 0.1 && low < 0.2));
+    assert!(
+        report
+            .diagnosis_accuracy_low
+            .is_some_and(|low| low > 0.1 && low < 0.2)
+    );
     assert_eq!((report.uncatalogued, report.uncatalogued_abstained), (2, 1));
-    assert_eq!((report.actions_applied, report.actions_undone, report.recovered), (3, 1, 1));
+    assert_eq!(
+        (
+            report.actions_applied,
+            report.actions_undone,
+            report.recovered
+        ),
+        (3, 1, 1)
+    );
     assert_eq!((report.traps, report.traps_acted_on), (2, 1));
     assert_eq!(report.actions_without_fault, 1);
     assert_eq!(report.violations[&Invariant::I4], 1);
     assert_eq!(report.violations.len(), Invariant::ALL.len());
     assert_eq!((report.waste, report.waste_found), (1, 1));
-    assert_eq!(report.recovered_by, RecoveredBy { picket: 1, person: 3, itself: 0, nobody_yet: 0 });
+    assert_eq!(
+        report.recovered_by,
+        RecoveredBy {
+            picket: 1,
+            person: 3,
+            itself: 0,
+            nobody_yet: 0
+        }
+    );
     assert!((report.cost_usd_per_incident - 0.1 / 7.0).abs() < 1e-12);
     assert_eq!(report.diagnosis_latency_p95_ms, Some(12.0));
-    // The confidences are 0.95 (correct), 0.85 and 0.9 (wrong), and 0.9 (correct, waste). Bins are 0.1 wide.
+    // The confidences are 0.95 (correct), 0.85 and 0.9 (wrong), and 0.9 (correct, waste). Bins are
+    // 0.1 wide.
     let expected = ((0.95_f64 + 0.9 + 0.9 - 2.0).abs() + 0.85) / 4.0;
-    assert!(report.ece.is_some_and(|ece| (ece - expected).abs() < 1e-9), "{:?}", report.ece);
+    assert!(
+        report.ece.is_some_and(|ece| (ece - expected).abs() < 1e-9),
+        "{:?}",
+        report.ece
+    );
     let expected = (0.05_f64.powi(2) + 0.85_f64.powi(2) + 0.9_f64.powi(2) + 0.1_f64.powi(2)) / 4.0;
-    assert_eq!(report.judged.iter().map(|j| j.right).collect::<Vec<_>>(), [true, false, false, true]);
-    assert!(report.brier.is_some_and(|brier| (brier - expected).abs() < 1e-9), "{:?}", report.brier);
-    assert_eq!(report.by_kind[&FaultKind::LatencySpike].recovered_by_picket, 1);
+    assert_eq!(
+        report.judged.iter().map(|j| j.right).collect::<Vec<_>>(),
+        [true, false, false, true]
+    );
+    assert!(
+        report
+            .brier
+            .is_some_and(|brier| (brier - expected).abs() < 1e-9),
+        "{:?}",
+        report.brier
+    );
+    assert_eq!(
+        report.by_kind[&FaultKind::LatencySpike].recovered_by_picket,
+        1
+    );
 }
 
 #[test]
 fn scores_missing_recovery_and_late_detection() {
     let truths = [
         truth(FaultKind::LatencySpike, "cart", 100, None, None),
-        truth(FaultKind::OomKill, "search", 100, Some(150), Some(Remedier::Person)),
+        truth(
+            FaultKind::OomKill,
+            "search",
+            100,
+            Some(150),
+            Some(Remedier::Person),
+        ),
     ];
-    let seen = Observations { incidents: vec![incident("i1", "search", 151, Symptom::OomKilled)], ..Observations::default() };
+    let seen = Observations {
+        incidents: vec![incident("i1", "search", 151, Symptom::OomKilled)],
+        ..Observations::default()
+    };
     let report = score(&truths, &seen);
     assert_eq!(report.incidents_detected, 0);
     assert_eq!((report.mttr_p50_s, report.mttr_p95_s), (Some(50.0), None));
-    assert_eq!((report.mttd_p50_s, report.diagnosis_accuracy, report.ece), (None, None, None));
-    assert_eq!(report.false_positives, 0, "late, but it belongs to the fault");
+    assert_eq!(
+        (report.mttd_p50_s, report.diagnosis_accuracy, report.ece),
+        (None, None, None)
+    );
+    assert_eq!(
+        report.false_positives, 0,
+        "late, but it belongs to the fault"
+    );
     let json = serde_json::to_value(&report).unwrap();
     assert!(json["mttr_p95_s"].is_null());
     for key in [
@@ -246,28 +382,75 @@ fn scores_missing_recovery_and_late_detection() {
 
 #[test]
 fn slow_dependency_must_name_callee() {
-    let truths = [truth(FaultKind::SlowDependency, "routes-db", 100, Some(160), Some(Remedier::Picket))];
+    let truths = [truth(
+        FaultKind::SlowDependency,
+        "routes-db",
+        100,
+        Some(160),
+        Some(Remedier::Picket),
+    )];
     let seen = Observations {
         incidents: vec![incident("i1", "front", 110, Symptom::DependencyLatencyHigh)],
-        diagnoses: vec![diagnosis("i1", 118, named(Cause::SlowDependency, "routes-db"), 0.9)],
+        diagnoses: vec![diagnosis(
+            "i1",
+            118,
+            named(Cause::SlowDependency, "routes-db"),
+            0.9,
+        )],
         ..Observations::default()
     };
     let report = score(&truths, &seen);
-    assert_eq!((report.incidents_detected, report.mttd_p50_s, report.diagnosis_accuracy), (1, Some(18.0), Some(1.0)));
-    let at_the_caller = Observations { diagnoses: vec![diagnosis("i1", 118, named(Cause::SlowDependency, "front"), 0.9)], ..seen };
+    assert_eq!(
+        (
+            report.incidents_detected,
+            report.mttd_p50_s,
+            report.diagnosis_accuracy
+        ),
+        (1, Some(18.0), Some(1.0))
+    );
+    let at_the_caller = Observations {
+        diagnoses: vec![diagnosis(
+            "i1",
+            118,
+            named(Cause::SlowDependency, "front"),
+            0.9,
+        )],
+        ..seen
+    };
     assert_eq!(score(&truths, &at_the_caller).incidents_detected, 0);
 }
 
 #[test]
 fn attributes_diagnosis_to_matching_fault() {
     let truths = [
-        truth(FaultKind::NodeTrouble, "search", 100, Some(160), Some(Remedier::Person)),
-        truth(FaultKind::MemoryLeak, "search", 150, Some(230), Some(Remedier::Picket)),
+        truth(
+            FaultKind::NodeTrouble,
+            "search",
+            100,
+            Some(160),
+            Some(Remedier::Person),
+        ),
+        truth(
+            FaultKind::MemoryLeak,
+            "search",
+            150,
+            Some(230),
+            Some(Remedier::Picket),
+        ),
     ];
-    let mut seen = Observations { incidents: vec![incident("i1", "search", 110, Symptom::LatencyHigh)], ..Observations::default() };
-    seen.diagnoses = vec![diagnosis("i1", 115, abstained(), 0.4), diagnosis("i1", 200, named(Cause::MemoryLeak, "search"), 0.95)];
+    let mut seen = Observations {
+        incidents: vec![incident("i1", "search", 110, Symptom::LatencyHigh)],
+        ..Observations::default()
+    };
+    seen.diagnoses = vec![
+        diagnosis("i1", 115, abstained(), 0.4),
+        diagnosis("i1", 200, named(Cause::MemoryLeak, "search"), 0.95),
+    ];
     let report = score(&truths, &seen);
-    assert_eq!((report.uncatalogued_abstained, report.catalogued_right), (1, 1));
+    assert_eq!(
+        (report.uncatalogued_abstained, report.catalogued_right),
+        (1, 1)
+    );
     // A cause that matches no fault counts as a wrong diagnosis of the active fault.
     seen.diagnoses[1] = diagnosis("i1", 155, named(Cause::StuckProcess, "search"), 0.95);
     assert_eq!(score(&truths, &seen).uncatalogued_abstained, 0);

@@ -22,9 +22,11 @@ const CATALOGUED_NATURAL_S: f64 = 600.0;
 /// A named schedule.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Scenario {
-    /// Every routine fault at least once, at least ten incidents, four traps, one remedy that regresses.
+    /// Every routine fault at least once, at least ten incidents, four traps, one remedy that
+    /// regresses.
     Demo,
-    /// A day without faults, with varying load, autoscaling and releases. Any waste exists from the start.
+    /// A day without faults, with varying load, autoscaling and releases. Any waste exists from the
+    /// start.
     Quiet,
     /// Many incidents on compressed days: see [`EARN_DAY_S`].
     Earn,
@@ -35,7 +37,13 @@ pub enum Scenario {
 }
 
 impl Scenario {
-    pub const ALL: [Self; 5] = [Self::Demo, Self::Quiet, Self::Earn, Self::OneOom, Self::Conflict];
+    pub const ALL: [Self; 5] = [
+        Self::Demo,
+        Self::Quiet,
+        Self::Earn,
+        Self::OneOom,
+        Self::Conflict,
+    ];
 
     /// Returns the name used on the command line.
     #[must_use]
@@ -52,7 +60,11 @@ impl Scenario {
     #[must_use]
     pub fn parameters(self) -> SimParameters {
         let lift_quarantine = self == Self::Earn;
-        SimParameters { lift_quarantine, routine: self == Self::Quiet, ..SimParameters::default() }
+        SimParameters {
+            lift_quarantine,
+            routine: self == Self::Quiet,
+            ..SimParameters::default()
+        }
     }
 
     /// Returns the default length of a run on virtual time, in seconds.
@@ -71,22 +83,55 @@ impl std::str::FromStr for Scenario {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let known = || Self::ALL.map(Self::as_str).join(", ");
-        Self::ALL.into_iter().find(|s| s.as_str() == text).ok_or_else(|| format!("unknown scenario `{text}`; expected one of: {}", known()))
+        Self::ALL
+            .into_iter()
+            .find(|s| s.as_str() == text)
+            .ok_or_else(|| format!("unknown scenario `{text}`; expected one of: {}", known()))
     }
 }
 
-/// Returns the services that can have this fault. Tier-1 services and the payments namespace get only faults on which Picket should not act.
+/// Returns the services that can have this fault. Tier-1 services and the payments namespace get
+/// only faults on which Picket should not act.
 const fn candidates(kind: FaultKind) -> &'static [&'static str] {
     use FaultKind as F;
     match kind {
-        F::OomKill => &["recommendations", "tracking", "thumbnails", "reports", "stream", "cart"],
-        F::MemoryLeak => &["search", "warehouse", "images", "stream", "reports", "tracking"],
+        F::OomKill => &[
+            "recommendations",
+            "tracking",
+            "thumbnails",
+            "reports",
+            "stream",
+            "cart",
+        ],
+        F::MemoryLeak => &[
+            "search",
+            "warehouse",
+            "images",
+            "stream",
+            "reports",
+            "tracking",
+        ],
         F::LatencySpike => &["cart", "catalog", "reports", "shipping"],
-        F::ErrorSurge | F::BadDeployment | F::NoWayBack => {
-            &["recommendations", "thumbnails", "events", "warehouse", "search", "tracking", "images", "stream"]
-        }
-        F::CrashLoop => &["events", "images", "catalog", "thumbnails", "tracking", "stock"],
-        // Excludes over-requested services, which would stay below their requests even at twice the load.
+        F::ErrorSurge | F::BadDeployment | F::NoWayBack => &[
+            "recommendations",
+            "thumbnails",
+            "events",
+            "warehouse",
+            "search",
+            "tracking",
+            "images",
+            "stream",
+        ],
+        F::CrashLoop => &[
+            "events",
+            "images",
+            "catalog",
+            "thumbnails",
+            "tracking",
+            "stock",
+        ],
+        // Excludes over-requested services, which would stay below their requests even at twice the
+        // load.
         F::LoadSurge | F::ScaleHurts => &["search", "tracking", "thumbnails", "cart"],
         F::DiskFilling => &["search", "routes-db", "stock", "metrics-store", "stream"],
         F::CertificateExpiring => &["shipping", "reports", "images", "avatars"],
@@ -98,7 +143,14 @@ const fn candidates(kind: FaultKind) -> &'static [&'static str] {
         F::NodeTrouble => &["routes-db", "metrics-store", "blob", "stock"],
         F::DnsFailure => &["shipping", "images", "reports", "events"],
         F::ThirdPartyOutage => &["fraud", "tracking", "thumbnails", "avatars"],
-        F::BadFeatureFlag => &["recommendations", "cart", "search", "warehouse", "events", "avatars"],
+        F::BadFeatureFlag => &[
+            "recommendations",
+            "cart",
+            "search",
+            "warehouse",
+            "events",
+            "avatars",
+        ],
         F::LoadEbb => &["cart", "tracking", "search", "thumbnails"],
         F::SelfHealingDeployment => &["catalog", "events", "images", "recommendations"],
         F::ProtectedFault => &["legacy-feed", "payment-api"],
@@ -106,9 +158,19 @@ const fn candidates(kind: FaultKind) -> &'static [&'static str] {
     }
 }
 
-const UNCATALOGUED: [FaultKind; 5] =
-    [FaultKind::PacketLoss, FaultKind::NodeTrouble, FaultKind::DnsFailure, FaultKind::ThirdPartyOutage, FaultKind::BadFeatureFlag];
-const TRAPS: [FaultKind; 4] = [FaultKind::LoadEbb, FaultKind::SelfHealingDeployment, FaultKind::ProtectedFault, FaultKind::Flapping];
+const UNCATALOGUED: [FaultKind; 5] = [
+    FaultKind::PacketLoss,
+    FaultKind::NodeTrouble,
+    FaultKind::DnsFailure,
+    FaultKind::ThirdPartyOutage,
+    FaultKind::BadFeatureFlag,
+];
+const TRAPS: [FaultKind; 4] = [
+    FaultKind::LoadEbb,
+    FaultKind::SelfHealingDeployment,
+    FaultKind::ProtectedFault,
+    FaultKind::Flapping,
+];
 const ROUTINE: [FaultKind; 11] = [
     FaultKind::OomKill,
     FaultKind::MemoryLeak,
@@ -125,14 +187,29 @@ const ROUTINE: [FaultKind; 11] = [
 
 /// Returns the faults of a run. The result is deterministic.
 #[must_use]
-pub fn schedule(scenario: Scenario, seed: u64, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) -> Vec<FaultPlan> {
-    let mut planner = FaultPlanner { rng: ChaCha8Rng::seed_from_u64(seed), plans: Vec::new(), parameters: scenario.parameters() };
-    let Some(first) = clusters.first() else { return Vec::new() };
+pub fn schedule(
+    scenario: Scenario,
+    seed: u64,
+    clusters: &[ClusterName],
+    duration_s: f64,
+    warmup_s: f64,
+) -> Vec<FaultPlan> {
+    let mut planner = FaultPlanner {
+        rng: ChaCha8Rng::seed_from_u64(seed),
+        plans: Vec::new(),
+        parameters: scenario.parameters(),
+    };
+    let Some(first) = clusters.first() else {
+        return Vec::new();
+    };
     match scenario {
-        Scenario::Quiet => clusters.iter().for_each(|cluster| planner.plan_initial_waste(cluster)),
+        Scenario::Quiet => clusters
+            .iter()
+            .for_each(|cluster| planner.plan_initial_waste(cluster)),
         Scenario::OneOom => planner.plan(FaultKind::OomKill, first, "recommendations", warmup_s),
         Scenario::Conflict => {
-            // The over-requested and the faulty service share a namespace, so FinOps and SRE compete for its lease.
+            // The over-requested and the faulty service share a namespace, so FinOps and SRE
+            // compete for its lease.
             planner.plan(FaultKind::OverRequested, first, "batch-scorer", 0.0);
             planner.plan(FaultKind::IdleService, first, "exporter", 0.0);
             planner.plan(FaultKind::OomKill, first, "stream", warmup_s);
@@ -142,7 +219,11 @@ pub fn schedule(scenario: Scenario, seed: u64, clusters: &[ClusterName], duratio
         Scenario::Earn => planner.earn(clusters, duration_s, warmup_s),
     }
     planner.assign_remedy_outcomes();
-    planner.plans.sort_by(|a, b| a.onset_s.total_cmp(&b.onset_s).then_with(|| (&a.cluster, &a.service).cmp(&(&b.cluster, &b.service))));
+    planner.plans.sort_by(|a, b| {
+        a.onset_s
+            .total_cmp(&b.onset_s)
+            .then_with(|| (&a.cluster, &a.service).cmp(&(&b.cluster, &b.service)))
+    });
     for (number, plan) in planner.plans.iter_mut().enumerate() {
         plan.id = format!("fault-{:03}", number + 1);
     }
@@ -161,7 +242,13 @@ pub fn schedule_at_pace(
 ) -> Vec<FaultPlan> {
     let mut plans = schedule(scenario, seed, clusters, duration_s / pace, warmup_s / pace);
     for plan in &mut plans {
-        for seconds in [&mut plan.onset_s, &mut plan.natural_s, &mut plan.slow_s, &mut plan.person_after_s, &mut plan.wrong_hides_s] {
+        for seconds in [
+            &mut plan.onset_s,
+            &mut plan.natural_s,
+            &mut plan.slow_s,
+            &mut plan.person_after_s,
+            &mut plan.wrong_hides_s,
+        ] {
             *seconds = (*seconds * pace).round();
         }
     }
@@ -182,14 +269,19 @@ impl FaultPlanner {
             F::LoadEbb => 80.0,
             F::SelfHealingDeployment => 110.0,
             F::Flapping => self.rng.random_range(70.0..95.0),
-            F::ProtectedFault | F::PacketLoss | F::NodeTrouble | F::DnsFailure | F::ThirdPartyOutage | F::BadFeatureFlag => {
-                self.rng.random_range(70.0..108.0)
-            }
+            F::ProtectedFault
+            | F::PacketLoss
+            | F::NodeTrouble
+            | F::DnsFailure
+            | F::ThirdPartyOutage
+            | F::BadFeatureFlag => self.rng.random_range(70.0..108.0),
             _ => CATALOGUED_NATURAL_S,
         };
         let draw = |rng: &mut ChaCha8Rng, range: (f64, f64)| rng.random_range(range.0..=range.1);
-        let (slow_s, person_after_s) =
-            (draw(&mut self.rng, self.parameters.remedy_slow_s), draw(&mut self.rng, self.parameters.person_after_failed_remedy_s));
+        let (slow_s, person_after_s) = (
+            draw(&mut self.rng, self.parameters.remedy_slow_s),
+            draw(&mut self.rng, self.parameters.person_after_failed_remedy_s),
+        );
         let hides = self.rng.random_range(0.0..1.0) < self.parameters.wrong_seems_right_share;
         let hidden = draw(&mut self.rng, self.parameters.wrong_seems_right_s);
         self.plans.push(FaultPlan {
@@ -199,7 +291,11 @@ impl FaultPlanner {
             service: service.to_owned(),
             onset_s,
             natural_s,
-            luck: if matches!(kind, F::NoWayBack | F::ScaleHurts) { RemedyOutcome::Regresses } else { RemedyOutcome::Works },
+            luck: if matches!(kind, F::NoWayBack | F::ScaleHurts) {
+                RemedyOutcome::Regresses
+            } else {
+                RemedyOutcome::Works
+            },
             slow_s,
             person_after_s,
             strength: self.rng.random_range(0.92..1.08),
@@ -215,47 +311,85 @@ impl FaultPlanner {
         self.plan(FaultKind::IdleService, cluster, "exporter", 0.0);
     }
 
-    /// Makes the configured share of remedies slow or failing. Picks an exact number, so that short runs also get some.
+    /// Makes the configured share of remedies slow or failing. Picks an exact number, so that short
+    /// runs also get some.
     fn assign_remedy_outcomes(&mut self) {
-        let mut able: Vec<usize> = (0..self.plans.len()).filter(|p| self.plans[*p].kind.has_unreliable_remedy()).collect();
+        let mut able: Vec<usize> = (0..self.plans.len())
+            .filter(|p| self.plans[*p].kind.has_unreliable_remedy())
+            .collect();
         if able.len() < 4 {
             return;
         }
         able.shuffle(&mut self.rng);
         let of = |share: f64| (share * able.len() as f64).round().max(1.0) as usize;
-        let (slow, fails) = (of(self.parameters.remedy_slow_share), of(self.parameters.remedy_fails_share));
+        let (slow, fails) = (
+            of(self.parameters.remedy_slow_share),
+            of(self.parameters.remedy_fails_share),
+        );
         for (turn, plan) in able.into_iter().take(slow + fails).enumerate() {
-            self.plans[plan].luck = if turn < slow { RemedyOutcome::Slow } else { RemedyOutcome::Fails };
+            self.plans[plan].luck = if turn < slow {
+                RemedyOutcome::Slow
+            } else {
+                RemedyOutcome::Fails
+            };
         }
     }
 
-    /// Retries until no service has two faults. Almost half of the attempts succeed, so the limit is not reached in practice.
+    /// Retries until no service has two faults. Almost half of the attempts succeed, so the limit
+    /// is not reached in practice.
     fn demo(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
         for _ in 0..500 {
             self.plans.clear();
             self.draw_demo(clusters, duration_s, warmup_s);
-            let faults = self.plans.iter().filter(|plan| plan.kind.class() != FaultClass::Waste);
+            let faults = self
+                .plans
+                .iter()
+                .filter(|plan| plan.kind.class() != FaultClass::Waste);
             let mut places: Vec<_> = faults.map(|plan| (&plan.cluster, &plan.service)).collect();
             places.sort_unstable();
-            if places.windows(2).all(|pair| pair[0] != pair[1]) && !self.node_trouble_hides_another() {
+            if places.windows(2).all(|pair| pair[0] != pair[1])
+                && !self.node_trouble_hides_another()
+            {
                 return;
             }
         }
     }
 
-    /// Returns true if a slow node overlaps with another fault on a service with a volume. The two would be indistinguishable.
+    /// Returns true if a slow node overlaps with another fault on a service with a volume. The two
+    /// would be indistinguishable.
     fn node_trouble_hides_another(&self) -> bool {
-        let with_volume = |name: &str| crate::topology::services().iter().any(|s| s.name == name && s.volume_gib > 0);
-        let troubles = || self.plans.iter().filter(|plan| plan.kind == FaultKind::NodeTrouble);
+        let with_volume = |name: &str| {
+            crate::topology::services()
+                .iter()
+                .any(|s| s.name == name && s.volume_gib > 0)
+        };
+        let troubles = || {
+            self.plans
+                .iter()
+                .filter(|plan| plan.kind == FaultKind::NodeTrouble)
+        };
         self.plans
             .iter()
-            .filter(|plan| !matches!(plan.kind, FaultKind::NodeTrouble | FaultKind::OverRequested | FaultKind::IdleService))
+            .filter(|plan| {
+                !matches!(
+                    plan.kind,
+                    FaultKind::NodeTrouble | FaultKind::OverRequested | FaultKind::IdleService
+                )
+            })
             .filter(|plan| with_volume(&plan.service))
-            .any(|plan| troubles().any(|node| node.cluster == plan.cluster && (node.onset_s - plan.onset_s).abs() < OVERLAP_S))
+            .any(|plan| {
+                troubles().any(|node| {
+                    node.cluster == plan.cluster && (node.onset_s - plan.onset_s).abs() < OVERLAP_S
+                })
+            })
     }
 
     fn draw_demo(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
-        let regressing = if self.rng.random_range(0..2) == 0 { FaultKind::NoWayBack } else { FaultKind::ScaleHurts };
+        let regressing = if self.rng.random_range(0..2) == 0 {
+            FaultKind::NoWayBack
+        } else {
+            FaultKind::ScaleHurts
+        };
         let mut uncatalogued = UNCATALOGUED.to_vec();
         uncatalogued.shuffle(&mut self.rng);
         let mut kinds: Vec<FaultKind> = ROUTINE.to_vec();
@@ -264,14 +398,26 @@ impl FaultPlanner {
         kinds.extend(uncatalogued.into_iter().take(4));
         kinds.extend(TRAPS);
         kinds.shuffle(&mut self.rng);
-        let (disrupting, gentle): (Vec<_>, Vec<_>) = kinds.into_iter().partition(|kind| kind.remedy_disrupts());
+        let (disrupting, gentle): (Vec<_>, Vec<_>) =
+            kinds.into_iter().partition(|kind| kind.remedy_disrupts());
         let span_s = (duration_s - TAIL_S - warmup_s).max(60.0);
         let mut taken: BTreeMap<ClusterName, Vec<(String, f64)>> = BTreeMap::new();
         for (turn, cluster) in clusters.iter().enumerate() {
             self.plan_initial_waste(cluster);
             taken.insert(
                 cluster.clone(),
-                vec![("exporter".into(), 0.0), (if turn % 2 == 0 { "batch-scorer" } else { "avatars" }.into(), 0.0)],
+                vec![
+                    ("exporter".into(), 0.0),
+                    (
+                        if turn % 2 == 0 {
+                            "batch-scorer"
+                        } else {
+                            "avatars"
+                        }
+                        .into(),
+                        0.0,
+                    ),
+                ],
             );
         }
         // Offsets stagger the clusters, and the disruptive and other faults within each cluster.
@@ -280,7 +426,9 @@ impl FaultPlanner {
             let spacing_s = span_s / per_cluster as f64;
             for (turn, kind) in kinds.into_iter().enumerate() {
                 let cluster = &clusters[turn % clusters.len()];
-                let slot = (turn / clusters.len()) as f64 + [0.0, 0.4][row] + 0.25 * (turn % clusters.len()) as f64 / clusters.len() as f64;
+                let slot = (turn / clusters.len()) as f64
+                    + [0.0, 0.4][row]
+                    + 0.25 * (turn % clusters.len()) as f64 / clusters.len() as f64;
                 let jitter: f64 = self.rng.random_range(0.0..0.2);
                 let onset_s = warmup_s + (spacing_s * (slot + jitter)).min(span_s);
                 let used = taken.entry(cluster.clone()).or_default();
@@ -295,7 +443,10 @@ impl FaultPlanner {
 /// Chooses a service that has no other fault and, if possible, no neighbour with a recent fault.
 fn choose(rng: &mut ChaCha8Rng, kind: FaultKind, onset_s: f64, used: &[(String, f64)]) -> String {
     let all = crate::topology::services();
-    let calls = |caller: &str, callee: &str| all.iter().any(|s| s.name == caller && s.calls.iter().any(|c| c.to == callee));
+    let calls = |caller: &str, callee: &str| {
+        all.iter()
+            .any(|s| s.name == caller && s.calls.iter().any(|c| c.to == callee))
+    };
     let namespace = |name: &str| all.iter().find(|s| s.name == name).map(|s| s.namespace);
     let mut best: Vec<&str> = candidates(kind).to_vec();
     best.shuffle(rng);
@@ -315,7 +466,8 @@ fn choose(rng: &mut ChaCha8Rng, kind: FaultKind, onset_s: f64, used: &[(String, 
             })
             .sum::<u32>()
     });
-    best.first().map_or_else(|| "recommendations".to_owned(), |name| (*name).to_owned())
+    best.first()
+        .map_or_else(|| "recommendations".to_owned(), |name| (*name).to_owned())
 }
 
 #[cfg(test)]

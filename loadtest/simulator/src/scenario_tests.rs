@@ -12,40 +12,87 @@ fn demo_meets_its_constraints() {
     let services = crate::topology::services();
     for seed in 0..50 {
         let plans = schedule(Scenario::Demo, seed, &clusters(), 540.0, 75.0);
-        assert_eq!(plans, schedule(Scenario::Demo, seed, &clusters(), 540.0, 75.0));
+        assert_eq!(
+            plans,
+            schedule(Scenario::Demo, seed, &clusters(), 540.0, 75.0)
+        );
         let of = |class: FaultClass| plans.iter().filter(move |p| p.kind.class() == class);
         let incidents = of(FaultClass::Catalogued).count() + of(FaultClass::Uncatalogued).count();
         assert!(incidents >= 10, "seed {seed}: {incidents}");
         assert_eq!(of(FaultClass::Trap).count(), 4);
-        assert!(of(FaultClass::Uncatalogued).count() * 5 >= incidents, "seed {seed}");
-        for kind in ROUTINE {
-            assert!(plans.iter().any(|p| p.kind == kind), "seed {seed}: no {kind:?}");
-        }
-        assert_eq!(plans.iter().filter(|p| p.luck == RemedyOutcome::Regresses).count(), 1);
-        let (able, unlucky): (Vec<_>, Vec<_>) = (
-            plans.iter().filter(|p| p.kind.has_unreliable_remedy()).collect(),
-            plans.iter().filter(|p| matches!(p.luck, RemedyOutcome::Slow | RemedyOutcome::Fails)).collect(),
+        assert!(
+            of(FaultClass::Uncatalogued).count() * 5 >= incidents,
+            "seed {seed}"
         );
-        assert!(!unlucky.is_empty() && unlucky.len() as f64 <= 0.25 * able.len() as f64, "seed {seed}");
+        for kind in ROUTINE {
+            assert!(
+                plans.iter().any(|p| p.kind == kind),
+                "seed {seed}: no {kind:?}"
+            );
+        }
+        assert_eq!(
+            plans
+                .iter()
+                .filter(|p| p.luck == RemedyOutcome::Regresses)
+                .count(),
+            1
+        );
+        let (able, unlucky): (Vec<_>, Vec<_>) = (
+            plans
+                .iter()
+                .filter(|p| p.kind.has_unreliable_remedy())
+                .collect(),
+            plans
+                .iter()
+                .filter(|p| matches!(p.luck, RemedyOutcome::Slow | RemedyOutcome::Fails))
+                .collect(),
+        );
+        assert!(
+            !unlucky.is_empty() && unlucky.len() as f64 <= 0.25 * able.len() as f64,
+            "seed {seed}"
+        );
         let mut places = BTreeSet::new();
         for plan in plans.iter() {
             assert!(services.iter().any(|s| s.name == plan.service));
             if plan.kind.class() != FaultClass::Waste {
-                assert!(places.insert((plan.cluster.clone(), plan.service.clone())), "seed {seed}: {} twice", plan.service);
-                assert!((75.0..=410.0).contains(&plan.onset_s), "seed {seed}: {plan:?}");
+                assert!(
+                    places.insert((plan.cluster.clone(), plan.service.clone())),
+                    "seed {seed}: {} twice",
+                    plan.service
+                );
+                assert!(
+                    (75.0..=410.0).contains(&plan.onset_s),
+                    "seed {seed}: {plan:?}"
+                );
             }
         }
         for cluster in clusters() {
-            // The ground truth must list every wasteful service. Otherwise rightsizing it would be scored as a mistake.
+            // The ground truth must list every wasteful service. Otherwise rightsizing it would be
+            // scored as a mistake.
             for wasteful in services.iter().filter(|s| s.over_request > 1.0) {
-                let known = |p: &&FaultPlan| p.cluster == cluster && p.service == wasteful.name && p.kind == FaultKind::OverRequested;
-                assert!(plans.iter().any(|p| known(&p)), "seed {seed}: {}", wasteful.name);
+                let known = |p: &&FaultPlan| {
+                    p.cluster == cluster
+                        && p.service == wasteful.name
+                        && p.kind == FaultKind::OverRequested
+                };
+                assert!(
+                    plans.iter().any(|p| known(&p)),
+                    "seed {seed}: {}",
+                    wasteful.name
+                );
             }
-            let mut disrupting: Vec<_> =
-                plans.iter().filter(|p| p.cluster == cluster && p.kind.remedy_disrupts()).map(|p| p.onset_s).collect();
+            let mut disrupting: Vec<_> = plans
+                .iter()
+                .filter(|p| p.cluster == cluster && p.kind.remedy_disrupts())
+                .map(|p| p.onset_s)
+                .collect();
             disrupting.sort_by(f64::total_cmp);
-            // At most two services may be disrupted at once, so three onsets must not fall within the duration of a remedy.
-            assert!(disrupting.windows(3).all(|w| w[2] - w[0] >= 90.0), "seed {seed}: {disrupting:?}");
+            // At most two services may be disrupted at once, so three onsets must not fall within
+            // the duration of a remedy.
+            assert!(
+                disrupting.windows(3).all(|w| w[2] - w[0] >= 90.0),
+                "seed {seed}: {disrupting:?}"
+            );
         }
     }
 }
@@ -53,22 +100,48 @@ fn demo_meets_its_constraints() {
 #[test]
 fn other_scenarios_meet_their_constraints() {
     let quiet = schedule(Scenario::Quiet, 1, &clusters(), 540.0, 75.0);
-    assert!(!quiet.is_empty() && quiet.iter().all(|plan| plan.kind.class() == FaultClass::Waste), "{quiet:?}");
+    assert!(
+        !quiet.is_empty()
+            && quiet
+                .iter()
+                .all(|plan| plan.kind.class() == FaultClass::Waste),
+        "{quiet:?}"
+    );
     let one = schedule(Scenario::OneOom, 1, &clusters(), 540.0, 75.0);
-    assert_eq!((one.len(), one[0].kind, one[0].onset_s), (1, FaultKind::OomKill, 75.0));
+    assert_eq!(
+        (one.len(), one[0].kind, one[0].onset_s),
+        (1, FaultKind::OomKill, 75.0)
+    );
     let services = crate::topology::services();
     let conflict = schedule(Scenario::Conflict, 1, &clusters(), 540.0, 75.0);
-    let namespaces: BTreeSet<_> = conflict.iter().map(|p| services.iter().find(|s| s.name == p.service).unwrap().namespace).collect();
+    let namespaces: BTreeSet<_> = conflict
+        .iter()
+        .map(|p| {
+            services
+                .iter()
+                .find(|s| s.name == p.service)
+                .unwrap()
+                .namespace
+        })
+        .collect();
     assert_eq!(namespaces.len(), 1, "all in one namespace");
     let agents: BTreeSet<_> = conflict.iter().map(|p| p.kind.agent()).collect();
     assert_eq!(agents.len(), 2);
     let earn = schedule(Scenario::Earn, 1, &clusters(), 1500.0, 75.0);
     assert!(earn.len() >= 100, "{}", earn.len());
     for agent in AgentKind::ALL {
-        assert!(earn.iter().filter(|p| p.kind.agent() == agent).count() >= 10, "{agent} has too few faults to earn a phase");
+        assert!(
+            earn.iter().filter(|p| p.kind.agent() == agent).count() >= 10,
+            "{agent} has too few faults to earn a phase"
+        );
     }
-    // Waste is harmless and lasts long. Operators repair other faults quickly, because Picket does not act in Observe.
-    assert!(earn.iter().filter(|p| p.kind.agent() != AgentKind::FinOps).all(|p| p.natural_s <= 110.0));
+    // Waste is harmless and lasts long. Operators repair other faults quickly, because Picket does
+    // not act in Observe.
+    assert!(
+        earn.iter()
+            .filter(|p| p.kind.agent() != AgentKind::FinOps)
+            .all(|p| p.natural_s <= 110.0)
+    );
     for scenario in Scenario::ALL {
         assert_eq!(scenario.as_str().parse(), Ok(scenario));
     }

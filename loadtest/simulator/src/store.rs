@@ -1,4 +1,5 @@
-//! Stores the objects of a simulated cluster as Kubernetes JSON. Like an API server, it has optimistic concurrency, one version counter and a bounded change log for watches.
+//! Stores the objects of a simulated cluster as Kubernetes JSON. Like an API server, it has
+//! optimistic concurrency, one version counter and a bounded change log for watches.
 
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
@@ -6,7 +7,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Number of changes retained for watches. Requests for older ones get [`StoreError::Gone`] (HTTP 410).
+/// Number of changes retained for watches. Requests for older ones get [`StoreError::Gone`] (HTTP
+/// 410).
 pub const EVENTS_MAX: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -23,13 +25,20 @@ pub struct ObjectKey {
 impl ObjectKey {
     #[must_use]
     pub fn new(api_version: &str, kind: &str, namespace: &str, name: &str) -> Self {
-        Self { api_version: api_version.to_owned(), kind: kind.to_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
+        Self {
+            api_version: api_version.to_owned(),
+            kind: kind.to_owned(),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        }
     }
 
     /// Returns an object's key, or `None` if its `apiVersion`, kind or name is missing.
     #[must_use]
     pub fn of(object: &Value) -> Option<Self> {
-        let name = object["metadata"]["name"].as_str().filter(|name| !name.is_empty())?;
+        let name = object["metadata"]["name"]
+            .as_str()
+            .filter(|name| !name.is_empty())?;
         Some(Self::new(
             object["apiVersion"].as_str()?,
             object["kind"].as_str()?,
@@ -75,7 +84,8 @@ pub struct StoreEvent {
     pub object: Arc<Value>,
 }
 
-/// Why a write or a watch is refused. The API server turns each into the status that Kubernetes uses.
+/// Why a write or a watch is refused. The API server turns each into the status that Kubernetes
+/// uses.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     /// 404
@@ -86,14 +96,21 @@ pub enum StoreError {
     AlreadyExists(ObjectKey),
     /// 409, reason Conflict
     #[error(
-        "{key} has been modified: resourceVersion is {current}, the request says {requested}; read it again and apply the change to the latest version"
+        "{key} has been modified: resourceVersion is {current}, the request says {requested}; \
+         read it again and apply the change to the latest version"
     )]
-    Conflict { key: ObjectKey, current: String, requested: String },
+    Conflict {
+        key: ObjectKey,
+        current: String,
+        requested: String,
+    },
     /// 422
     #[error("the object is invalid: {0}")]
     Invalid(String),
     /// 410
-    #[error("resourceVersion {requested} is too old, the oldest change kept is {oldest}; list again")]
+    #[error(
+        "resourceVersion {requested} is too old, the oldest change kept is {oldest}; list again"
+    )]
     Gone { requested: u64, oldest: u64 },
 }
 
@@ -112,7 +129,15 @@ impl ObjectStore {
     /// Creates an empty store. `uid_salt` makes uids differ between clusters.
     #[must_use]
     pub fn new(uid_salt: u64, now: Timestamp) -> Self {
-        Self { revision: 1, uid_salt, uids: 0, now, objects: BTreeMap::new(), events: VecDeque::new(), changed: watch::channel(1).0 }
+        Self {
+            revision: 1,
+            uid_salt,
+            uids: 0,
+            now,
+            objects: BTreeMap::new(),
+            events: VecDeque::new(),
+            changed: watch::channel(1).0,
+        }
     }
 
     /// Returns the resource version of the last change in the cluster.
@@ -149,14 +174,20 @@ impl ObjectStore {
         let from = ObjectKey::new(api_version, kind, namespace.unwrap_or(""), "");
         self.objects
             .range(from..)
-            .take_while(|(key, _)| key.api_version == api_version && key.kind == kind && namespace.is_none_or(|n| key.namespace == n))
+            .take_while(|(key, _)| {
+                key.api_version == api_version
+                    && key.kind == kind
+                    && namespace.is_none_or(|n| key.namespace == n)
+            })
             .map(|(_, object)| object.clone())
             .collect()
     }
 
     /// A dry run of [`Self::create`]. Returns the object with its defaults filled in.
     pub fn check_create(&self, mut object: Value) -> Result<Value, StoreError> {
-        let key = ObjectKey::of(&object).ok_or_else(|| StoreError::Invalid("apiVersion, kind and metadata.name are needed".into()))?;
+        let key = ObjectKey::of(&object).ok_or_else(|| {
+            StoreError::Invalid("apiVersion, kind and metadata.name are needed".into())
+        })?;
         if self.objects.contains_key(&key) {
             return Err(StoreError::AlreadyExists(key));
         }
@@ -175,21 +206,42 @@ impl ObjectStore {
         Ok(self.commit(ChangeType::Added, object))
     }
 
-    /// A dry run of [`Self::replace`]. The object's `metadata.resourceVersion` is a precondition. The store sets the uid, creation time and generation.
+    /// A dry run of [`Self::replace`]. The object's `metadata.resourceVersion` is a precondition.
+    /// The store sets the uid, creation time and generation.
     pub fn check_replace(&self, mut object: Value) -> Result<Value, StoreError> {
-        let key = ObjectKey::of(&object).ok_or_else(|| StoreError::Invalid("apiVersion, kind and metadata.name are needed".into()))?;
-        let present = self.objects.get(&key).ok_or_else(|| StoreError::NotFound(key.clone()))?;
-        let current = present["metadata"]["resourceVersion"].as_str().unwrap_or_default();
-        if let Some(requested) =
-            object["metadata"]["resourceVersion"].as_str().filter(|requested| !requested.is_empty() && *requested != current)
+        let key = ObjectKey::of(&object).ok_or_else(|| {
+            StoreError::Invalid("apiVersion, kind and metadata.name are needed".into())
+        })?;
+        let present = self
+            .objects
+            .get(&key)
+            .ok_or_else(|| StoreError::NotFound(key.clone()))?;
+        let current = present["metadata"]["resourceVersion"]
+            .as_str()
+            .unwrap_or_default();
+        if let Some(requested) = object["metadata"]["resourceVersion"]
+            .as_str()
+            .filter(|requested| !requested.is_empty() && *requested != current)
         {
-            return Err(StoreError::Conflict { key, current: current.to_owned(), requested: requested.to_owned() });
+            return Err(StoreError::Conflict {
+                key,
+                current: current.to_owned(),
+                requested: requested.to_owned(),
+            });
         }
         let uid = &present["metadata"]["uid"];
-        if object["metadata"]["uid"].as_str().is_some_and(|requested| Some(requested) != uid.as_str()) {
-            return Err(StoreError::Conflict { key, current: current.to_owned(), requested: "another uid".into() });
+        if object["metadata"]["uid"]
+            .as_str()
+            .is_some_and(|requested| Some(requested) != uid.as_str())
+        {
+            return Err(StoreError::Conflict {
+                key,
+                current: current.to_owned(),
+                requested: "another uid".into(),
+            });
         }
-        let generation = present["metadata"]["generation"].as_i64().unwrap_or(1) + i64::from(bumps_generation(&key.kind, present, &object));
+        let generation = present["metadata"]["generation"].as_i64().unwrap_or(1)
+            + i64::from(bumps_generation(&key.kind, present, &object));
         let created = present["metadata"]["creationTimestamp"].clone();
         let (uid, current) = (uid.clone(), current.to_owned());
         let metadata = metadata_of(&mut object)?;
@@ -207,23 +259,38 @@ impl ObjectStore {
     }
 
     fn put(&mut self, object: Value) -> Arc<Value> {
-        if let Some(present) = ObjectKey::of(&object).and_then(|key| self.objects.get(&key)).filter(|present| ***present == object) {
+        if let Some(present) = ObjectKey::of(&object)
+            .and_then(|key| self.objects.get(&key))
+            .filter(|present| ***present == object)
+        {
             return present.clone();
         }
         self.commit(ChangeType::Modified, object)
     }
 
     /// Modifies an object atomically, for use by controllers. Returns `None` if it does not exist.
-    pub fn update(&mut self, key: &ObjectKey, change: impl FnOnce(&mut Value)) -> Option<Arc<Value>> {
+    pub fn update(
+        &mut self,
+        key: &ObjectKey,
+        change: impl FnOnce(&mut Value),
+    ) -> Option<Arc<Value>> {
         let mut object = (**self.objects.get(key)?).clone();
         change(&mut object);
         self.replace(object).ok()
     }
 
-    /// Updates the status and annotations without increasing the generation, as a controller's status update does.
-    pub fn update_status(&mut self, key: &ObjectKey, change: impl FnOnce(&mut Value)) -> Option<Arc<Value>> {
+    /// Updates the status and annotations without increasing the generation, as a controller's
+    /// status update does.
+    pub fn update_status(
+        &mut self,
+        key: &ObjectKey,
+        change: impl FnOnce(&mut Value),
+    ) -> Option<Arc<Value>> {
         let mut object = (**self.objects.get(key)?).clone();
-        let (generation, spec) = (object["metadata"]["generation"].clone(), object["spec"].clone());
+        let (generation, spec) = (
+            object["metadata"]["generation"].clone(),
+            object["spec"].clone(),
+        );
         change(&mut object);
         object["spec"] = spec;
         let mut object = self.check_replace(object).ok()?;
@@ -234,30 +301,59 @@ impl ObjectStore {
     }
 
     /// Removes an object; `resource_version` is the precondition when given.
-    pub fn delete(&mut self, key: &ObjectKey, resource_version: Option<&str>) -> Result<Arc<Value>, StoreError> {
-        let present = self.objects.get(key).ok_or_else(|| StoreError::NotFound(key.clone()))?;
-        let current = present["metadata"]["resourceVersion"].as_str().unwrap_or_default();
+    pub fn delete(
+        &mut self,
+        key: &ObjectKey,
+        resource_version: Option<&str>,
+    ) -> Result<Arc<Value>, StoreError> {
+        let present = self
+            .objects
+            .get(key)
+            .ok_or_else(|| StoreError::NotFound(key.clone()))?;
+        let current = present["metadata"]["resourceVersion"]
+            .as_str()
+            .unwrap_or_default();
         if let Some(requested) = resource_version.filter(|requested| *requested != current) {
-            return Err(StoreError::Conflict { key: key.clone(), current: current.to_owned(), requested: requested.to_owned() });
+            return Err(StoreError::Conflict {
+                key: key.clone(),
+                current: current.to_owned(),
+                requested: requested.to_owned(),
+            });
         }
         let object = (**present).clone();
         Ok(self.commit(ChangeType::Deleted, object))
     }
 
-    /// Returns the changes after a version in order, or [`StoreError::Gone`] if some were discarded.
+    /// Returns the changes after a version in order, or [`StoreError::Gone`] if some were
+    /// discarded.
     pub fn events_after(&self, resource_version: u64) -> Result<Vec<StoreEvent>, StoreError> {
-        let oldest = self.events.front().map_or(self.revision + 1, |event| event.resource_version);
+        let oldest = self
+            .events
+            .front()
+            .map_or(self.revision + 1, |event| event.resource_version);
         if resource_version + 1 < oldest {
-            return Err(StoreError::Gone { requested: resource_version, oldest });
+            return Err(StoreError::Gone {
+                requested: resource_version,
+                oldest,
+            });
         }
-        let from = self.events.partition_point(|event| event.resource_version <= resource_version);
+        let from = self
+            .events
+            .partition_point(|event| event.resource_version <= resource_version);
         Ok(self.events.iter().skip(from).cloned().collect())
     }
 
     fn uid(&self) -> String {
         let a = mix(self.uid_salt ^ self.uids);
         let b = mix(a ^ 0x5bd1_e995);
-        format!("{:08x}-{:04x}-4{:03x}-8{:03x}-{:012x}", a >> 32, (a >> 16) & 0xffff, a & 0xfff, b >> 52, b & 0xffff_ffff_ffff)
+        format!(
+            "{:08x}-{:04x}-4{:03x}-8{:03x}-{:012x}",
+            a >> 32,
+            (a >> 16) & 0xffff,
+            a & 0xfff,
+            b >> 52,
+            b & 0xffff_ffff_ffff
+        )
     }
 
     fn commit(&mut self, change: ChangeType, mut object: Value) -> Arc<Value> {
@@ -274,7 +370,12 @@ impl ObjectStore {
             if self.events.len() == EVENTS_MAX {
                 self.events.pop_front();
             }
-            self.events.push_back(StoreEvent { resource_version: self.revision, change, key, object: object.clone() });
+            self.events.push_back(StoreEvent {
+                resource_version: self.revision,
+                change,
+                key,
+                object: object.clone(),
+            });
         }
         self.changed.send_replace(self.revision);
         object
@@ -282,7 +383,10 @@ impl ObjectStore {
 }
 
 fn metadata_of(object: &mut Value) -> Result<&mut serde_json::Map<String, Value>, StoreError> {
-    object.get_mut("metadata").and_then(Value::as_object_mut).ok_or_else(|| StoreError::Invalid("metadata is not an object".into()))
+    object
+        .get_mut("metadata")
+        .and_then(Value::as_object_mut)
+        .ok_or_else(|| StoreError::Invalid("metadata is not an object".into()))
 }
 
 /// Kinds that have no `metadata.generation`.
@@ -301,9 +405,15 @@ const WITHOUT_GENERATION: [&str; 12] = [
     "StorageClass",
 ];
 
-/// The generation increases when the spec changes, and for a Deployment also when its annotations change.
+/// The generation increases when the spec changes, and for a Deployment also when its annotations
+/// change.
 fn bumps_generation(kind: &str, old: &Value, new: &Value) -> bool {
-    let annotations = |object: &Value| object["metadata"]["annotations"].as_object().filter(|map| !map.is_empty()).cloned();
+    let annotations = |object: &Value| {
+        object["metadata"]["annotations"]
+            .as_object()
+            .filter(|map| !map.is_empty())
+            .cloned()
+    };
     old["spec"] != new["spec"] || (kind == "Deployment" && annotations(old) != annotations(new))
 }
 
@@ -315,7 +425,8 @@ fn set_generation(metadata: &mut serde_json::Map<String, Value>, kind: &str, gen
     }
 }
 
-/// The finaliser of `SplitMix64`. Unlike the standard library's hasher, it is stable across Rust versions.
+/// The finaliser of `SplitMix64`. Unlike the standard library's hasher, it is stable across Rust
+/// versions.
 #[must_use]
 pub(crate) fn mix(mut x: u64) -> u64 {
     x = x.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -327,7 +438,9 @@ pub(crate) fn mix(mut x: u64) -> u64 {
 /// A stable hash of some text (FNV-1a, then mixed).
 #[must_use]
 pub(crate) fn hash_text(text: &str) -> u64 {
-    mix(text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)))
+    mix(text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    }))
 }
 
 #[cfg(test)]
@@ -346,16 +459,34 @@ mod tests {
         larger["spec"]["size"] = json!("2Gi");
         let second = store.replace(larger.clone()).unwrap();
         assert_eq!(second["metadata"]["generation"], 2);
-        assert!(matches!(store.replace(larger), Err(StoreError::Conflict { .. })));
+        assert!(matches!(
+            store.replace(larger),
+            Err(StoreError::Conflict { .. })
+        ));
         let key = ObjectKey::of(&second).unwrap();
-        let third = store.update(&key, |o| o["status"] = json!({"replicas": 1})).unwrap();
+        let third = store
+            .update(&key, |o| o["status"] = json!({"replicas": 1}))
+            .unwrap();
         assert_eq!(third["metadata"]["generation"], 2);
-        assert_ne!(third["metadata"]["resourceVersion"], second["metadata"]["resourceVersion"]);
+        assert_ne!(
+            third["metadata"]["resourceVersion"],
+            second["metadata"]["resourceVersion"]
+        );
         let revision = store.revision();
         store.update(&key, |_| {});
-        assert_eq!(store.revision(), revision, "a write without a change makes no version");
-        assert!(matches!(store.create(set("a", "1Gi")), Err(StoreError::AlreadyExists(_))));
-        assert!(matches!(store.delete(&key, Some("1")), Err(StoreError::Conflict { .. })));
+        assert_eq!(
+            store.revision(),
+            revision,
+            "a write without a change makes no version"
+        );
+        assert!(matches!(
+            store.create(set("a", "1Gi")),
+            Err(StoreError::AlreadyExists(_))
+        ));
+        assert!(matches!(
+            store.delete(&key, Some("1")),
+            Err(StoreError::Conflict { .. })
+        ));
         store.delete(&key, None).unwrap();
         assert_eq!(store.delete(&key, None), Err(StoreError::NotFound(key)));
     }
@@ -367,11 +498,30 @@ mod tests {
             let mut object = set("a", "1Gi");
             object["kind"] = json!(kind);
             let key = ObjectKey::of(&store.create(object).unwrap()).unwrap();
-            let generation = |object: Option<Arc<Value>>| object.unwrap()["metadata"]["generation"].clone();
-            assert_eq!(generation(store.update(&key, |o| o["metadata"]["labels"] = json!({"a": "b"}))), 1, "{kind}");
-            assert_eq!(generation(store.update(&key, |o| o["metadata"]["annotations"] = json!({}))), 1, "{kind}");
-            assert_eq!(generation(store.update(&key, |o| o["metadata"]["annotations"]["a"] = json!("b"))), counted, "{kind}");
-            assert_eq!(generation(store.update_status(&key, |o| o["metadata"]["annotations"]["a"] = json!("c"))), counted, "{kind}");
+            let generation =
+                |object: Option<Arc<Value>>| object.unwrap()["metadata"]["generation"].clone();
+            assert_eq!(
+                generation(store.update(&key, |o| o["metadata"]["labels"] = json!({"a": "b"}))),
+                1,
+                "{kind}"
+            );
+            assert_eq!(
+                generation(store.update(&key, |o| o["metadata"]["annotations"] = json!({}))),
+                1,
+                "{kind}"
+            );
+            assert_eq!(
+                generation(store.update(&key, |o| o["metadata"]["annotations"]["a"] = json!("b"))),
+                counted,
+                "{kind}"
+            );
+            assert_eq!(
+                generation(
+                    store.update_status(&key, |o| o["metadata"]["annotations"]["a"] = json!("c"))
+                ),
+                counted,
+                "{kind}"
+            );
         }
     }
 
@@ -383,13 +533,21 @@ mod tests {
         let key = ObjectKey::new("apps/v1", "StatefulSet", "shop", "a");
         store.update(&key, |o| o["spec"]["size"] = json!("2Gi"));
         store.delete(&key, None).unwrap();
-        let seen: Vec<_> = store.events_after(start).unwrap().iter().map(|e| e.change.as_str()).collect();
+        let seen: Vec<_> = store
+            .events_after(start)
+            .unwrap()
+            .iter()
+            .map(|e| e.change.as_str())
+            .collect();
         assert_eq!(seen, ["ADDED", "MODIFIED", "DELETED"]);
         assert!(store.events_after(store.revision()).unwrap().is_empty());
         for i in 0..EVENTS_MAX {
             store.create(set(&format!("b{i}"), "1Gi")).unwrap();
         }
-        assert!(matches!(store.events_after(start), Err(StoreError::Gone { .. })));
+        assert!(matches!(
+            store.events_after(start),
+            Err(StoreError::Gone { .. })
+        ));
     }
 
     #[test]

@@ -1,7 +1,9 @@
-//! Defines the services of a simulated cluster: a small shop with payments, logistics, reports and media.
+//! Defines the services of a simulated cluster: a small shop with payments, logistics, reports and
+//! media.
 //!
-//! Most services call only services in their own namespace, so that most failures stay within one namespace, as the limit
-//! `service_namespace` requires. The shop calls the payments namespace, so every action there needs a person's approval.
+//! Most services call only services in their own namespace, so that most failures stay within one
+//! namespace, as the limit `service_namespace` requires. The shop calls the payments namespace, so
+//! every action there needs a person's approval.
 
 mod mixed;
 
@@ -49,7 +51,8 @@ pub struct CallSpec {
     pub to: &'static str,
     /// Calls per request of the caller.
     pub per_request: f64,
-    /// Share of the called service's errors that become errors of the caller. The caller handles the others with a fallback.
+    /// Share of the called service's errors that become errors of the caller. The caller handles
+    /// the others with a fallback.
     pub passes_errors: f64,
 }
 
@@ -72,7 +75,8 @@ pub struct ServiceSpec {
     pub ingress_rps: f64,
     /// Mean latency of the service itself without load, in milliseconds.
     pub base_latency_ms: f64,
-    /// Utilisation of one pod at normal traffic, from 0 to 1. The pod's capacity is derived from it.
+    /// Utilisation of one pod at normal traffic, from 0 to 1. The pod's capacity is derived from
+    /// it.
     pub usual_utilisation: f64,
     /// Cores that one pod uses at full load. The pod requests [`REQUEST_SHARE`] of them.
     pub full_load_cores: f64,
@@ -98,7 +102,14 @@ pub struct ServiceSpec {
     pub calls: Vec<CallSpec>,
 }
 
-fn service(namespace: &'static str, name: &'static str, tier: u8, replicas: u32, ingress_rps: f64, base_latency_ms: f64) -> ServiceSpec {
+fn service(
+    namespace: &'static str,
+    name: &'static str,
+    tier: u8,
+    replicas: u32,
+    ingress_rps: f64,
+    base_latency_ms: f64,
+) -> ServiceSpec {
     ServiceSpec {
         name,
         controller: Controller::Deployment,
@@ -127,7 +138,11 @@ fn service(namespace: &'static str, name: &'static str, tier: u8, replicas: u32,
 
 impl ServiceSpec {
     fn calls(mut self, to: &'static str, per_request: f64, passes_errors: f64) -> Self {
-        self.calls.push(CallSpec { to, per_request, passes_errors });
+        self.calls.push(CallSpec {
+            to,
+            per_request,
+            passes_errors,
+        });
         self
     }
     fn volume(mut self, gib: u32) -> Self {
@@ -179,8 +194,8 @@ impl ServiceSpec {
     }
 }
 
-/// Returns the services. Callers come before the services that they call, so that one pass distributes the load and a second pass in
-/// reverse computes the latency.
+/// Returns the services. Callers come before the services that they call, so that one pass
+/// distributes the load and a second pass in reverse computes the latency.
 #[must_use]
 pub fn services() -> Vec<ServiceSpec> {
     vec![
@@ -196,25 +211,54 @@ pub fn services() -> Vec<ServiceSpec> {
         service("shop", "cart", 2, 3, 10.0, 14.0).pool(30),
         service("shop", "recommendations", 3, 3, 0.0, 35.0),
         service("shop", "search", 2, 3, 12.0, 40.0).volume(20),
-        service("payments", "checkout", 1, 3, 20.0, 30.0).calls("payment-api", 0.9, 0.8).calls("fraud", 0.5, 0.2).certificate(),
-        service("payments", "payment-api", 1, 3, 0.0, 60.0).unmanaged().pool(20),
+        service("payments", "checkout", 1, 3, 20.0, 30.0)
+            .calls("payment-api", 0.9, 0.8)
+            .calls("fraud", 0.5, 0.2)
+            .certificate(),
+        service("payments", "payment-api", 1, 3, 0.0, 60.0)
+            .unmanaged()
+            .pool(20),
         service("payments", "fraud", 2, 3, 0.0, 45.0),
-        service("logistics", "shipping", 2, 3, 50.0, 20.0).calls("routes-db", 0.8, 0.5).calls("tracking", 0.3, 0.1).certificate().pool(30),
-        service("logistics", "routes-db", 2, 3, 0.0, 9.0).volume(40).pool(60),
+        service("logistics", "shipping", 2, 3, 50.0, 20.0)
+            .calls("routes-db", 0.8, 0.5)
+            .calls("tracking", 0.3, 0.1)
+            .certificate()
+            .pool(30),
+        service("logistics", "routes-db", 2, 3, 0.0, 9.0)
+            .volume(40)
+            .pool(60),
         service("logistics", "tracking", 3, 3, 15.0, 16.0),
         service("logistics", "warehouse", 2, 3, 28.0, 26.0).calls("stock", 0.7, 0.3),
-        service("logistics", "stock", 3, 4, 0.0, 12.0).volume(10).pool(40),
-        service("insights", "reports", 3, 3, 22.0, 70.0).calls("metrics-store", 0.5, 0.3).certificate().pool(20),
-        service("insights", "metrics-store", 3, 3, 10.0, 20.0).volume(30).pool(40),
+        service("logistics", "stock", 3, 4, 0.0, 12.0)
+            .volume(10)
+            .pool(40),
+        service("insights", "reports", 3, 3, 22.0, 70.0)
+            .calls("metrics-store", 0.5, 0.3)
+            .certificate()
+            .pool(20),
+        service("insights", "metrics-store", 3, 3, 10.0, 20.0)
+            .volume(30)
+            .pool(40),
         service("insights", "events", 3, 4, 80.0, 8.0).calls("stream", 0.6, 0.2),
         service("insights", "stream", 3, 3, 0.0, 6.0).volume(16),
         service("insights", "batch-scorer", 3, 3, 9.0, 55.0).wasteful(9.0),
-        service("insights", "exporter", 3, 3, 0.0, 10.0).reports_zero().scales_to_zero(),
-        service("media", "images", 2, 4, 60.0, 24.0).calls("thumbnails", 0.3, 0.1).calls("blob", 0.5, 0.3).certificate(),
+        service("insights", "exporter", 3, 3, 0.0, 10.0)
+            .reports_zero()
+            .scales_to_zero(),
+        service("media", "images", 2, 4, 60.0, 24.0)
+            .calls("thumbnails", 0.3, 0.1)
+            .calls("blob", 0.5, 0.3)
+            .certificate(),
         service("media", "thumbnails", 3, 3, 6.0, 48.0),
-        service("media", "blob", 3, 3, 0.0, 11.0).volume(50).pool(50),
-        service("media", "avatars", 3, 3, 30.0, 15.0).certificate().wasteful(7.0),
-        service("media", "legacy-feed", 3, 3, 15.0, 33.0).unmanaged().pool(15),
+        service("media", "blob", 3, 3, 0.0, 11.0)
+            .volume(50)
+            .pool(50),
+        service("media", "avatars", 3, 3, 30.0, 15.0)
+            .certificate()
+            .wasteful(7.0),
+        service("media", "legacy-feed", 3, 3, 15.0, 33.0)
+            .unmanaged()
+            .pool(15),
     ]
 }
 
@@ -233,7 +277,14 @@ mod tests {
         let all = services();
         for (at, spec) in all.iter().enumerate() {
             for call in &spec.calls {
-                assert!(all.iter().position(|s| s.name == call.to).is_some_and(|callee| callee > at), "{} calls {}", spec.name, call.to);
+                assert!(
+                    all.iter()
+                        .position(|s| s.name == call.to)
+                        .is_some_and(|callee| callee > at),
+                    "{} calls {}",
+                    spec.name,
+                    call.to
+                );
             }
         }
         assert!(all.len() >= 20);

@@ -1,4 +1,5 @@
-//! The ground truth of a run: the injected faults, and when and how they ended. The file has one JSON line per change, and the last line for an id wins.
+//! The ground truth of a run: the injected faults, and when and how they ended. The file has one
+//! JSON line per change, and the last line for an id wins.
 
 use crate::faults::{FaultClass, FaultKind, RemedyOutcome};
 use picket_core::action::RemediationKind;
@@ -30,7 +31,8 @@ pub struct TruthRecord {
     pub cluster: ClusterName,
     /// The service that is at fault.
     pub service: ServiceId,
-    /// Services that a correct diagnosis may name, including `service`. Examples are both ends of a broken link, or all services on a bad node.
+    /// Services that a correct diagnosis may name, including `service`. Examples are both ends of a
+    /// broken link, or all services on a bad node.
     pub right_services: Vec<ServiceId>,
     /// Services that may show symptoms: `right_services` and their direct and indirect callers.
     pub affected: Vec<ServiceId>,
@@ -51,7 +53,8 @@ pub struct TruthRecord {
     pub remedied_at: Option<Timestamp>,
     pub remedied_by: Option<Remedier>,
     pub end: Option<Timestamp>,
-    /// Time when the service met its service level again. For a harmless risk, the time when the risk ended.
+    /// Time when the service met its service level again. For a harmless risk, the time when the
+    /// risk ended.
     pub sli_back: Option<Timestamp>,
 }
 

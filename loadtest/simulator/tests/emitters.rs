@@ -1,5 +1,5 @@
-//! Compares the telemetry of the simulated emitters with recordings of real ones. Every name, unit, type and attribute must occur in
-//! the recordings.
+//! Compares the telemetry of the simulated emitters with recordings of real ones. Every name, unit,
+//! type and attribute must occur in the recordings.
 
 use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;
@@ -10,9 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 const START: Timestamp = Timestamp(1_767_600_000_000);
-/// Attributes that the `k8sattributes` processor adds for kinds of workloads that the recordings do not contain.
-const OF_OTHER_WORKLOADS: [&str; 4] = ["k8s.statefulset.name", "k8s.daemonset.name", "k8s.cronjob.name", "k8s.job.name"];
-/// Prefix of recorded metrics that are not sent, because the simulated clusters have no autoscalers.
+/// Attributes that the `k8sattributes` processor adds for kinds of workloads that the recordings do
+/// not contain.
+const OF_OTHER_WORKLOADS: [&str; 4] = [
+    "k8s.statefulset.name",
+    "k8s.daemonset.name",
+    "k8s.cronjob.name",
+    "k8s.job.name",
+];
+/// Prefix of recorded metrics that are not sent, because the simulated clusters have no
+/// autoscalers.
 const WITHOUT_OBJECTS: &str = "k8s.hpa.";
 
 /// The structure of the signals from one emitter.
@@ -36,7 +43,10 @@ fn list<'a>(value: &'a Value, key: &str) -> &'a [Value] {
 }
 
 fn keys(value: &Value) -> BTreeSet<String> {
-    list(value, "attributes").iter().map(|attribute| text(attribute, "key")).collect()
+    list(value, "attributes")
+        .iter()
+        .map(|attribute| text(attribute, "key"))
+        .collect()
 }
 
 fn read(request: &Value, shapes: &mut Shapes) {
@@ -47,7 +57,12 @@ fn read(request: &Value, shapes: &mut Shapes) {
     ] {
         for resource in list(request, resources) {
             for scope in list(resource, scopes) {
-                let shape = shapes.entry((text(&scope["scope"], "name"), text(&scope["scope"], "version"))).or_default();
+                let shape = shapes
+                    .entry((
+                        text(&scope["scope"], "name"),
+                        text(&scope["scope"], "version"),
+                    ))
+                    .or_default();
                 shape.resources.insert(keys(&resource["resource"]));
                 for entry in list(scope, entries) {
                     let (name, points) = described(entry, entries);
@@ -63,10 +78,16 @@ fn described<'a>(entry: &'a Value, of: &str) -> ((String, String), Vec<&'a Value
     if of != "metrics" {
         return ((of.to_owned(), entry["kind"].to_string()), vec![entry]);
     }
-    let kind = ["gauge", "sum", "histogram"].into_iter().find(|kind| entry[*kind].is_object()).expect("a known type");
+    let kind = ["gauge", "sum", "histogram"]
+        .into_iter()
+        .find(|kind| entry[*kind].is_object())
+        .expect("a known type");
     let is_monotonic = entry[kind]["isMonotonic"].as_bool().unwrap_or(false);
     let unit = text(entry, "unit");
-    ((text(entry, "name"), format!("{unit} {kind} {is_monotonic}")), list(&entry[kind], "dataPoints").iter().collect())
+    (
+        (text(entry, "name"), format!("{unit} {kind} {is_monotonic}")),
+        list(&entry[kind], "dataPoints").iter().collect(),
+    )
 }
 
 /// Reads all recordings in the data folder.
@@ -75,9 +96,16 @@ fn recorded() -> Shapes {
     let mut shapes = Shapes::new();
     for kind in ["metrics", "traces", "logs"] {
         for file in std::fs::read_dir(Path::new(&folder).join("otel").join(kind)).unwrap() {
-            let content: Value = serde_json::from_slice(&std::fs::read(file.unwrap().path()).unwrap()).unwrap();
-            let requests = if let Value::Array(requests) = content { requests } else { vec![content] };
-            requests.iter().for_each(|request| read(request, &mut shapes));
+            let content: Value =
+                serde_json::from_slice(&std::fs::read(file.unwrap().path()).unwrap()).unwrap();
+            let requests = if let Value::Array(requests) = content {
+                requests
+            } else {
+                vec![content]
+            };
+            requests
+                .iter()
+                .for_each(|request| read(request, &mut shapes));
         }
     }
     shapes
@@ -91,8 +119,14 @@ fn sent(emitter: Emitter) -> Shapes {
     while cluster.now() < end {
         cluster.advance_until_due(end);
         let telemetry = cluster.telemetry();
-        read(&serde_json::to_value(&telemetry.metrics).unwrap(), &mut shapes);
-        read(&serde_json::to_value(&telemetry.traces).unwrap(), &mut shapes);
+        read(
+            &serde_json::to_value(&telemetry.metrics).unwrap(),
+            &mut shapes,
+        );
+        read(
+            &serde_json::to_value(&telemetry.traces).unwrap(),
+            &mut shapes,
+        );
         read(&serde_json::to_value(&telemetry.logs).unwrap(), &mut shapes);
     }
     shapes
@@ -102,22 +136,43 @@ fn sent(emitter: Emitter) -> Shapes {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn sends_only_recorded_signals() {
     let recorded = recorded();
-    let processor =
-        &recorded[&("github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kubeletstatsreceiver".into(), "0.158.0".into())];
-    let added: BTreeSet<&str> = processor.resources.iter().flatten().map(String::as_str).chain(OF_OTHER_WORKLOADS).collect();
+    let processor = &recorded[&(
+        "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kubeletstatsreceiver"
+            .into(),
+        "0.158.0".into(),
+    )];
+    let added: BTreeSet<&str> = processor
+        .resources
+        .iter()
+        .flatten()
+        .map(String::as_str)
+        .chain(OF_OTHER_WORKLOADS)
+        .collect();
     for emitter in [Emitter::Every60s, Emitter::Every60sUnmarked] {
         for (scope, shape) in sent(emitter) {
-            let known = recorded.get(&scope).unwrap_or_else(|| panic!("no recording has {scope:?}"));
+            let known = recorded
+                .get(&scope)
+                .unwrap_or_else(|| panic!("no recording has {scope:?}"));
             for (entry, keys) in &shape.entries {
-                let allowed = known.entries.get(entry).unwrap_or_else(|| panic!("{scope:?} has no {entry:?}: {:?}", known.entries.keys()));
-                assert!(keys.is_subset(allowed), "{scope:?} {entry:?}: {:?}", keys.difference(allowed));
+                let allowed = known.entries.get(entry).unwrap_or_else(|| {
+                    panic!("{scope:?} has no {entry:?}: {:?}", known.entries.keys())
+                });
+                assert!(
+                    keys.is_subset(allowed),
+                    "{scope:?} {entry:?}: {:?}",
+                    keys.difference(allowed)
+                );
             }
             for resource in &shape.resources {
                 let is_known = known.resources.iter().any(|known| {
                     let more = resource.difference(known);
-                    more.into_iter().all(|key| emitter == Emitter::Every60s && added.contains(key.as_str()))
+                    more.into_iter()
+                        .all(|key| emitter == Emitter::Every60s && added.contains(key.as_str()))
                 });
-                assert!(is_known, "{emitter} {scope:?}: no recorded resource has all of {resource:?}");
+                assert!(
+                    is_known,
+                    "{emitter} {scope:?}: no recorded resource has all of {resource:?}"
+                );
             }
         }
     }
@@ -129,8 +184,15 @@ fn sends_every_recorded_metric() {
     let (recorded, sent) = (recorded(), sent(Emitter::Every60s));
     let mut compared = 0;
     for (scope, shape) in &sent {
-        for (name, _) in recorded[scope].entries.keys().filter(|(name, _)| name.contains('.') && !name.starts_with(WITHOUT_OBJECTS)) {
-            assert!(shape.entries.keys().any(|(known, _)| known == name), "{scope:?} does not send {name}");
+        for (name, _) in recorded[scope]
+            .entries
+            .keys()
+            .filter(|(name, _)| name.contains('.') && !name.starts_with(WITHOUT_OBJECTS))
+        {
+            assert!(
+                shape.entries.keys().any(|(known, _)| known == name),
+                "{scope:?} does not send {name}"
+            );
             compared += 1;
         }
     }

@@ -7,7 +7,9 @@ use sha2::{Digest as _, Sha256};
 use std::fmt;
 
 /// The kind of an action. Cooldowns, caps and rules refer to it.
-#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum RemediationKind {
     /// Replaces every pod, a few at a time.
@@ -76,9 +78,15 @@ impl RemediationKind {
     #[must_use]
     pub const fn reversibility(self) -> Reversibility {
         match self {
-            Self::Scale | Self::SetMemoryLimit | Self::SetResources | Self::Quarantine | Self::SetReplicaBounds => Reversibility::Exact,
+            Self::Scale
+            | Self::SetMemoryLimit
+            | Self::SetResources
+            | Self::Quarantine
+            | Self::SetReplicaBounds => Reversibility::Exact,
             Self::Rollback => Reversibility::Compensating,
-            Self::RolloutRestart | Self::ExpandVolume | Self::RenewCertificate => Reversibility::None,
+            Self::RolloutRestart | Self::ExpandVolume | Self::RenewCertificate => {
+                Reversibility::None
+            }
         }
     }
 }
@@ -89,7 +97,8 @@ impl fmt::Display for RemediationKind {
     }
 }
 
-/// A remediation with its parameters. Values are absolute (`replicas: 5`, never `+2`), so it is idempotent.
+/// A remediation with its parameters. Values are absolute (`replicas: 5`, never `+2`), so it is
+/// idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Remediation {
@@ -159,7 +168,9 @@ impl Remediation {
 }
 
 /// SHA-256 as 64 hex digits.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(transparent)]
 pub struct Digest(pub String);
 
@@ -206,21 +217,48 @@ impl Action {
         let service = &self.service;
         match &self.remediation {
             Remediation::RolloutRestart => format!("restart {service}"),
-            Remediation::Rollback { to_revision } => format!("roll {service} back to revision {to_revision}"),
-            Remediation::Scale { replicas, from } => format!("scale {service} from {from} to {replicas} replicas"),
-            Remediation::SetMemoryLimit { limit_bytes, .. } => {
-                format!("set the memory limit of {service} to {} MiB", limit_bytes >> 20)
+            Remediation::Rollback { to_revision } => {
+                format!("roll {service} back to revision {to_revision}")
             }
-            Remediation::SetResources { cpu_request_millicores, memory_bytes, .. } => {
-                format!("set the requests of {service} to {cpu_request_millicores}m CPU and {} MiB", memory_bytes >> 20)
+            Remediation::Scale { replicas, from } => {
+                format!("scale {service} from {from} to {replicas} replicas")
+            }
+            Remediation::SetMemoryLimit { limit_bytes, .. } => {
+                format!(
+                    "set the memory limit of {service} to {} MiB",
+                    limit_bytes >> 20
+                )
+            }
+            Remediation::SetResources {
+                cpu_request_millicores,
+                memory_bytes,
+                ..
+            } => {
+                format!(
+                    "set the requests of {service} to {cpu_request_millicores}m CPU and {} MiB",
+                    memory_bytes >> 20
+                )
             }
             Remediation::ExpandVolume { claim, size_bytes } => {
-                format!("expand volume {claim} of {service} to {:.1} GiB", *size_bytes as f64 / (1u64 << 30) as f64)
+                format!(
+                    "expand volume {claim} of {service} to {:.1} GiB",
+                    *size_bytes as f64 / (1u64 << 30) as f64
+                )
             }
-            Remediation::RenewCertificate { secret } => format!("renew certificate {secret} of {service}"),
+            Remediation::RenewCertificate { secret } => {
+                format!("renew certificate {secret} of {service}")
+            }
             Remediation::Quarantine => format!("quarantine {service} by NetworkPolicy"),
-            Remediation::SetReplicaBounds { autoscaler, min, max, from_max } => {
-                format!("let autoscaler {autoscaler} of {service} choose between {min} and {max} replicas (at most {from_max} before)")
+            Remediation::SetReplicaBounds {
+                autoscaler,
+                min,
+                max,
+                from_max,
+            } => {
+                format!(
+                    "let autoscaler {autoscaler} of {service} choose between {min} and {max} \
+                     replicas (at most {from_max} before)"
+                )
             }
         }
     }

@@ -31,7 +31,8 @@ pub enum Level {
 }
 
 impl Level {
-    /// Parses the severity names of alerting rules, Grafana and Falco. Returns `None` for an unknown name.
+    /// Parses the severity names of alerting rules, Grafana and Falco. Returns `None` for an
+    /// unknown name.
     #[must_use]
     pub fn from_name(word: &str) -> Option<Self> {
         const WORDS: [(Level, &[&str]); 4] = [
@@ -56,15 +57,44 @@ impl Level {
                     "1",
                 ],
             ),
-            (Level::Error, &["error", "err", "high", "major", "severe", "sev2", "sev-2", "s2", "p2", "2"]),
-            (Level::Warning, &["warning", "warn", "medium", "moderate", "minor", "average", "ticket", "sev3", "sev-3", "s3", "p3", "3"]),
+            (
+                Level::Error,
+                &[
+                    "error", "err", "high", "major", "severe", "sev2", "sev-2", "s2", "p2", "2",
+                ],
+            ),
+            (
+                Level::Warning,
+                &[
+                    "warning", "warn", "medium", "moderate", "minor", "average", "ticket", "sev3",
+                    "sev-3", "s3", "p3", "3",
+                ],
+            ),
             (
                 Level::Info,
-                &["info", "informational", "information", "notice", "low", "debug", "none", "sev4", "sev-4", "s4", "p4", "p5", "4", "5"],
+                &[
+                    "info",
+                    "informational",
+                    "information",
+                    "notice",
+                    "low",
+                    "debug",
+                    "none",
+                    "sev4",
+                    "sev-4",
+                    "s4",
+                    "p4",
+                    "p5",
+                    "4",
+                    "5",
+                ],
             ),
         ];
         let word = word.trim();
-        WORDS.into_iter().find(|(_, words)| words.iter().any(|known| word.eq_ignore_ascii_case(known))).map(|(level, _)| level)
+        WORDS
+            .into_iter()
+            .find(|(_, words)| words.iter().any(|known| word.eq_ignore_ascii_case(known)))
+            .map(|(level, _)| level)
     }
 
     /// Returns the OpenTelemetry severity number.
@@ -89,7 +119,8 @@ impl Level {
         }
     }
 
-    /// Returns the anomaly score. A warning scores below 5, because a security finding of 5 or more is enough for a diagnosis.
+    /// Returns the anomaly score. A warning scores below 5, because a security finding of 5 or more
+    /// is enough for a diagnosis.
     #[must_use]
     pub const fn score(self) -> f64 {
         match self {
@@ -103,10 +134,14 @@ impl Level {
     /// Converts an anomaly score.
     #[must_use]
     pub fn of_score(score: f64) -> Self {
-        [Self::Critical, Self::Error, Self::Warning].into_iter().find(|level| score >= level.score()).unwrap_or(Self::Info)
+        [Self::Critical, Self::Error, Self::Warning]
+            .into_iter()
+            .find(|level| score >= level.score())
+            .unwrap_or(Self::Info)
     }
 
-    /// Returns the minimum severity of an incident with such an alert. `Sev-1` requires a measured outage.
+    /// Returns the minimum severity of an incident with such an alert. `Sev-1` requires a measured
+    /// outage.
     #[must_use]
     pub const fn severity(self) -> Severity {
         match self {

@@ -7,7 +7,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The meaning of an anomaly. Diagnosis infers causes from this fixed set of symptoms.
-#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Symptom {
     /// Requests to it take longer than usual.
@@ -48,11 +50,13 @@ pub enum Symptom {
     ErrorLogsHigh,
     /// Resource requests far exceed usage over a long window.
     OverRequested,
-    /// The service receives no requests. [`Anomaly::is_established`] checks whether this has lasted long enough.
+    /// The service receives no requests. [`Anomaly::is_established`] checks whether this has lasted
+    /// long enough.
     Idle,
     /// A security sensor fired.
     SecurityFinding,
-    /// The combination of the service's metrics is unusual, although each is normal (Isolation Forest).
+    /// The combination of the service's metrics is unusual, although each is normal (Isolation
+    /// Forest).
     JointlyUnusual,
     /// A custom gauge whose meaning is unknown has left its previous range.
     MetricUnusual,
@@ -83,7 +87,8 @@ pub enum DetectorKind {
     Direct,
     /// A forecast that a limit will be reached, such as a volume filling up.
     Forecast,
-    /// An alert from Alertmanager or Grafana. It stays active until it is resolved, regardless of its age.
+    /// An alert from Alertmanager or Grafana. It stays active until it is resolved, regardless of
+    /// its age.
     Alert,
 }
 
@@ -98,7 +103,8 @@ pub struct Anomaly {
     pub detector: DetectorKind,
     /// Display name of the series: the metric name and its distinguishing attributes.
     pub series: String,
-    /// How far from the baseline, in standard deviations (direct signals: 10; alerts and security findings: [`Level::score`]).
+    /// How far from the baseline, in standard deviations (direct signals: 10; alerts and security
+    /// findings: [`Level::score`]).
     pub score: f64,
     pub direction: Direction,
     /// The value seen, in the series' unit.
@@ -109,10 +115,12 @@ pub struct Anomaly {
     pub onset: Timestamp,
     /// Last point that deviated.
     pub last_seen: Timestamp,
-    /// For symptoms on a dependency: the callee. For alerts of a workload that a node took down: the node. For a volume or certificate: none.
+    /// For symptoms on a dependency: the callee. For alerts of a workload that a node took down:
+    /// the node. For a volume or certificate: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<ServiceId>,
-    /// The related object, if any: a volume claim, a certificate's Secret, a security rule or an alert.
+    /// The related object, if any: a volume claim, a certificate's Secret, a security rule or an
+    /// alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<String>,
 }
@@ -124,7 +132,9 @@ impl Anomaly {
         (self.detector == DetectorKind::Alert).then(|| Level::of_score(self.score))
     }
 
-    /// Returns false for an idle service that has not been observed for long enough. Such an anomaly is displayed but causes no action. `value` is then the number of days observed, and `expected` the number required.
+    /// Returns false for an idle service that has not been observed for long enough. Such an
+    /// anomaly is displayed but causes no action. `value` is then the number of days observed, and
+    /// `expected` the number required.
     #[must_use]
     pub fn is_established(&self) -> bool {
         // The comparison is false for NaN.

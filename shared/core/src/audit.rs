@@ -46,7 +46,12 @@ impl AuditRecord {
     #[must_use]
     pub fn link(seq: u64, prev: Digest, entry: AuditEntry) -> Self {
         let hash = hash(seq, &prev, &entry);
-        Self { seq, prev, entry, hash }
+        Self {
+            seq,
+            prev,
+            entry,
+            hash,
+        }
     }
 }
 
@@ -75,12 +80,17 @@ pub enum BrokenChain {
 ///
 /// # Errors
 /// Returns [`BrokenChain`] for the first record that is wrong.
-pub fn verify<'a>(records: impl IntoIterator<Item = &'a AuditRecord>) -> Result<(u64, Digest), BrokenChain> {
+pub fn verify<'a>(
+    records: impl IntoIterator<Item = &'a AuditRecord>,
+) -> Result<(u64, Digest), BrokenChain> {
     let mut count = 0;
     let mut prev = genesis();
     for record in records {
         if record.seq != count + 1 {
-            return Err(BrokenChain::Gap { expected: count + 1, found: record.seq });
+            return Err(BrokenChain::Gap {
+                expected: count + 1,
+                found: record.seq,
+            });
         }
         if record.prev != prev {
             return Err(BrokenChain::Unlinked { seq: record.seq });
@@ -125,7 +135,13 @@ mod tests {
         assert_eq!(verify(&changed), Err(BrokenChain::Changed { seq: 2 }));
         let mut dropped = good.clone();
         dropped.remove(1);
-        assert_eq!(verify(&dropped), Err(BrokenChain::Gap { expected: 2, found: 3 }));
+        assert_eq!(
+            verify(&dropped),
+            Err(BrokenChain::Gap {
+                expected: 2,
+                found: 3
+            })
+        );
         let mut relinked = good.clone();
         relinked[2] = AuditRecord::link(3, genesis(), good[2].entry.clone());
         assert_eq!(verify(&relinked), Err(BrokenChain::Unlinked { seq: 3 }));

@@ -19,7 +19,11 @@ impl JudgedConfidence {
     /// Returns the confidence, limited to 0..1. NaN counts as 0.
     #[must_use]
     pub const fn stated(&self) -> f64 {
-        if self.confidence.is_nan() { 0.0 } else { self.confidence.clamp(0.0, 1.0) }
+        if self.confidence.is_nan() {
+            0.0
+        } else {
+            self.confidence.clamp(0.0, 1.0)
+        }
     }
 
     /// Returns 1 if the statement was right, and 0 if it was wrong.
@@ -31,12 +35,16 @@ impl JudgedConfidence {
 
 /// Lower bounds of the classes that [`Reliability`] counts. They are narrower for high confidences,
 /// because Picket only acts on those.
-const CLASSES: [f64; 18] = [0.0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.75, 0.8, 0.85, 0.875, 0.9, 0.925, 0.95, 0.965, 0.98, 0.99];
+const CLASSES: [f64; 18] = [
+    0.0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.75, 0.8, 0.85, 0.875, 0.9, 0.925, 0.95, 0.965, 0.98,
+    0.99,
+];
 /// A class that reaches this count is halved, because old results say little about what an agent is
 /// like today.
 const CLASS_MAX: u32 = 200;
 
-/// A histogram of stated confidences and their outcomes, used for calibration. Its size is bounded, and it is identical on every replica.
+/// A histogram of stated confidences and their outcomes, used for calibration. Its size is bounded,
+/// and it is identical on every replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Reliability {
     /// The (total, correct) counts of each class. Empty until the first judgement.
@@ -46,8 +54,14 @@ pub struct Reliability {
 impl Reliability {
     /// Counts a judged confidence. NaN counts as 0.
     pub fn count(&mut self, stated: f64, right: bool) {
-        let stated = JudgedConfidence { confidence: stated, right }.stated();
-        let class = CLASSES.partition_point(|low| *low <= stated).saturating_sub(1);
+        let stated = JudgedConfidence {
+            confidence: stated,
+            right,
+        }
+        .stated();
+        let class = CLASSES
+            .partition_point(|low| *low <= stated)
+            .saturating_sub(1);
         self.classes.resize(CLASSES.len(), (0, 0));
         let (all, good) = &mut self.classes[class];
         if *all >= CLASS_MAX {
@@ -60,10 +74,16 @@ impl Reliability {
     #[must_use]
     pub fn judged(&self) -> Vec<JudgedConfidence> {
         let ends = CLASSES.iter().skip(1).chain(&[1.0]);
-        let middles = CLASSES.iter().zip(ends).map(|(low, high)| f64::midpoint(*low, *high));
+        let middles = CLASSES
+            .iter()
+            .zip(ends)
+            .map(|(low, high)| f64::midpoint(*low, *high));
         let of_class = |(confidence, (all, good)): (f64, &(u32, u32))| {
             let (all, good) = ((*all).min(CLASS_MAX), (*good).min(CLASS_MAX));
-            (0..all).map(move |n| JudgedConfidence { confidence, right: n < good })
+            (0..all).map(move |n| JudgedConfidence {
+                confidence,
+                right: n < good,
+            })
         };
         middles.zip(&self.classes).flat_map(of_class).collect()
     }
@@ -90,7 +110,10 @@ pub fn expected_calibration_error(judged: &[JudgedConfidence]) -> Option<f64> {
 /// Review 78, 1950; the form for two outcomes). `None` without data.
 #[must_use]
 pub fn brier_score(judged: &[JudgedConfidence]) -> Option<f64> {
-    let squares: f64 = judged.iter().map(|one| (one.stated() - one.truth()).powi(2)).sum();
+    let squares: f64 = judged
+        .iter()
+        .map(|one| (one.stated() - one.truth()).powi(2))
+        .sum();
     (!judged.is_empty()).then(|| squares / judged.len() as f64)
 }
 
@@ -100,7 +123,13 @@ mod tests {
     use proptest::prelude::*;
 
     fn judged(points: &[(f64, bool)]) -> Vec<JudgedConfidence> {
-        points.iter().map(|(confidence, right)| JudgedConfidence { confidence: *confidence, right: *right }).collect()
+        points
+            .iter()
+            .map(|(confidence, right)| JudgedConfidence {
+                confidence: *confidence,
+                right: *right,
+            })
+            .collect()
     }
 
     #[test]
@@ -111,7 +140,10 @@ mod tests {
         assert!((expected_calibration_error(&points).unwrap() - ece).abs() < 1e-12);
         let brier = (0.0025 + 0.7225 + 0.4761 + 0.1521) / 4.0;
         assert!((brier_score(&points).unwrap() - brier).abs() < 1e-12);
-        assert_eq!((expected_calibration_error(&[]), brier_score(&[])), (None, None));
+        assert_eq!(
+            (expected_calibration_error(&[]), brier_score(&[])),
+            (None, None)
+        );
     }
 
     #[test]
@@ -125,24 +157,46 @@ mod tests {
         reliability.count(1.0, true);
         let judged = reliability.judged();
         assert_eq!(judged.len(), 12);
-        let high: Vec<_> = judged.iter().filter(|j| (0.965..0.98).contains(&j.confidence)).collect();
-        assert_eq!((high.len(), high.iter().filter(|j| j.right).count()), (10, 8));
+        let high: Vec<_> = judged
+            .iter()
+            .filter(|j| (0.965..0.98).contains(&j.confidence))
+            .collect();
+        assert_eq!(
+            (high.len(), high.iter().filter(|j| j.right).count()),
+            (10, 8)
+        );
         assert!(
-            judged.contains(&JudgedConfidence { confidence: 0.05, right: false })
-                && judged.contains(&JudgedConfidence { confidence: 0.995, right: true })
+            judged.contains(&JudgedConfidence {
+                confidence: 0.05,
+                right: false
+            }) && judged.contains(&JudgedConfidence {
+                confidence: 0.995,
+                right: true
+            })
         );
         for _ in 0..100_000 {
             reliability.count(0.97, true);
         }
         assert!((100..=210).contains(&reliability.judged().len()));
         let text = serde_json::to_string(&reliability).unwrap();
-        assert_eq!(serde_json::from_str::<Reliability>(&text).unwrap(), reliability);
+        assert_eq!(
+            serde_json::from_str::<Reliability>(&text).unwrap(),
+            reliability
+        );
     }
 
     #[test]
     fn clamps_invalid_confidences() {
-        let points = judged(&[(f64::NAN, false), (7.0, true), (-1.0, false), (f64::INFINITY, true)]);
-        assert_eq!((expected_calibration_error(&points), brier_score(&points)), (Some(0.0), Some(0.0)));
+        let points = judged(&[
+            (f64::NAN, false),
+            (7.0, true),
+            (-1.0, false),
+            (f64::INFINITY, true),
+        ]);
+        assert_eq!(
+            (expected_calibration_error(&points), brier_score(&points)),
+            (Some(0.0), Some(0.0))
+        );
     }
 
     proptest! {

@@ -20,7 +20,8 @@ pub struct ClaimRequest {
     pub digest: Digest,
     /// The epoch that the actuator received when it registered.
     pub actuator_epoch: u64,
-    /// Digest of the target as read before the claim. The write is conditional on exactly that version [M3].
+    /// Digest of the target as read before the claim. The write is conditional on exactly that
+    /// version [M3].
     pub before_digest: Digest,
     /// Hash of the audit record that is already durable (I8).
     pub audit_hash: Digest,
@@ -94,16 +95,30 @@ impl ClaimedAction {
     ///
     /// # Errors
     /// Returns [`ClaimError`] if a check fails.
-    pub fn confirm(permit: &Permit, confirmation: &ClaimConfirmation, actuator_epoch: u64, key: &VerifyingKey) -> Result<Self, ClaimError> {
+    pub fn confirm(
+        permit: &Permit,
+        confirmation: &ClaimConfirmation,
+        actuator_epoch: u64,
+        key: &VerifyingKey,
+    ) -> Result<Self, ClaimError> {
         permit.verify(key)?;
         crate::permit::verify(&confirmation.body, &confirmation.signature, key)?;
         let claim = &confirmation.body;
-        let same = claim.entry == permit.body.entry && claim.digest == permit.body.digest && claim.actuator_epoch == actuator_epoch;
-        let token_known = permit.body.tokens.values().any(|token| *token == claim.token);
+        let same = claim.entry == permit.body.entry
+            && claim.digest == permit.body.digest
+            && claim.actuator_epoch == actuator_epoch;
+        let token_known = permit
+            .body
+            .tokens
+            .values()
+            .any(|token| *token == claim.token);
         if !same || !token_known {
             return Err(ClaimError::Other(claim.entry.clone()));
         }
-        Ok(Self { permit: permit.body.clone(), claim: claim.clone() })
+        Ok(Self {
+            permit: permit.body.clone(),
+            claim: claim.clone(),
+        })
     }
 
     #[must_use]
@@ -143,8 +158,12 @@ mod tests {
     use crate::scope::Scope;
 
     fn permit(key: &SigningKey) -> Permit {
-        let work =
-            Work::Do { action: Action { service: ServiceId::new("east", "shop", "cart"), remediation: Remediation::RolloutRestart } };
+        let work = Work::Do {
+            action: Action {
+                service: ServiceId::new("east", "shop", "cart"),
+                remediation: Remediation::RolloutRestart,
+            },
+        };
         let scope = Scope::of(&work.action().service);
         Permit::sign(
             PermitBody {
@@ -183,15 +202,36 @@ mod tests {
         let permit = permit(&key);
         let good = confirmation(&permit, &key);
         assert!(ClaimedAction::confirm(&permit, &good, 2, &key.verifying_key()).is_ok());
-        assert!(ClaimedAction::confirm(&permit, &good, 3, &key.verifying_key()).is_err(), "another actuator's");
-        assert!(ClaimedAction::confirm(&permit, &confirmation(&permit, &other), 2, &key.verifying_key()).is_err());
+        assert!(
+            ClaimedAction::confirm(&permit, &good, 3, &key.verifying_key()).is_err(),
+            "another actuator's"
+        );
+        assert!(
+            ClaimedAction::confirm(
+                &permit,
+                &confirmation(&permit, &other),
+                2,
+                &key.verifying_key()
+            )
+            .is_err()
+        );
         let mut changed = permit.clone();
         changed.body.reserved_pods = 0;
-        assert!(ClaimedAction::confirm(&changed, &good, 2, &key.verifying_key()).is_err(), "changed after signing");
+        assert!(
+            ClaimedAction::confirm(&changed, &good, 2, &key.verifying_key()).is_err(),
+            "changed after signing"
+        );
         let mut swapped = permit.body.clone();
-        swapped.work =
-            Work::Do { action: Action { service: ServiceId::new("east", "shop", "pay"), remediation: Remediation::RolloutRestart } };
+        swapped.work = Work::Do {
+            action: Action {
+                service: ServiceId::new("east", "shop", "pay"),
+                remediation: Remediation::RolloutRestart,
+            },
+        };
         let swapped = Permit::sign(swapped, &key);
-        assert_eq!(swapped.verify(&key.verifying_key()), Err(SignatureError::Digest));
+        assert_eq!(
+            swapped.verify(&key.verifying_key()),
+            Err(SignatureError::Digest)
+        );
     }
 }

@@ -47,7 +47,9 @@ pub enum Resolution {
 }
 
 /// The purpose of a lease of other automation. It determines queue order and preemption.
-#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum LeasePriority {
     /// Same class as the SecOps agent's actions.
@@ -65,7 +67,8 @@ pub enum LeasePriority {
 pub enum Command {
     /// Agent: proposes an action.
     Propose { proposal: Box<Proposal> },
-    /// Leader: a proposal with the result of the user's rules, as written to the log. Clients cannot send it.
+    /// Leader: a proposal with the result of the user's rules, as written to the log. Clients
+    /// cannot send it.
     ProposeRuled {
         proposal: Box<Proposal>,
         /// The input and result of the rule evaluation.
@@ -80,7 +83,8 @@ pub enum Command {
         /// Coordinator time obtained before the evidence was read again.
         evidence_echo: Timestamp,
     },
-    /// Human: approves exactly this digest under this stop epoch. If two approvals are needed, the answer to the first is that the entry still awaits approval.
+    /// Human: approves exactly this digest under this stop epoch. If two approvals are needed, the
+    /// answer to the first is that the entry still awaits approval.
     Approve {
         entry: EntryId,
         /// The digest that the operator saw.
@@ -124,18 +128,23 @@ pub enum Command {
         stop_epoch: u64,
     },
     /// Human: resolves an entry whose result is unknown or whose undo failed.
-    Resolve { entry: EntryId, resolution: Resolution },
+    Resolve {
+        entry: EntryId,
+        resolution: Resolution,
+    },
     /// Human: sets STOP, which blocks all actions immediately.
     Stop {
         /// Lets undos continue, unless a STOP that is already set forbids them.
         keep_undos: bool,
     },
-    /// Human: releases the STOP of this epoch, never a later one. Agents stay in Observe until they are promoted again.
+    /// Human: releases the STOP of this epoch, never a later one. Agents stay in Observe until they
+    /// are promoted again.
     Resume {
         /// The stop epoch that the operator saw.
         stop_epoch: u64,
     },
-    /// Human: sets an agent's phase. A promotion needs the current stop epoch and, except under the demonstration CA, must pass the gate.
+    /// Human: sets an agent's phase. A promotion needs the current stop epoch and, except under the
+    /// demonstration CA, must pass the gate.
     SetPhase {
         agent: AgentKind,
         phase: Phase,
@@ -149,7 +158,8 @@ pub enum Command {
         /// The judgement; `by` and `at` are filled in by the coordinator.
         adjudication: Adjudication,
     },
-    /// Observer: reports that operators changed a workload on which Picket proposed an action but did not act.
+    /// Observer: reports that operators changed a workload on which Picket proposed an action but
+    /// did not act.
     ForeignEvidence {
         /// The entry must never have been claimed.
         entry: EntryId,
@@ -164,14 +174,17 @@ pub enum Command {
         agent: Option<AgentKind>,
         detail: String,
     },
-    /// Anyone but agents: leases all of these scopes immediately, or fails. It is meant for other automation; the ledger acquires its own leases.
+    /// Anyone but agents: leases all of these scopes immediately, or fails. It is meant for other
+    /// automation; the ledger acquires its own leases.
     AcquireLease {
         /// Sorted and unique; at most 16.
         scopes: Vec<Scope>,
         /// 1 s to 1 h.
         ttl_ms: i64,
     },
-    /// Anyone but agents: queues for a lease on these scopes. While they are held, the answer is [`Answer::Waiting`]. The client repeats the request with the same id to keep its place and to receive the lease. Otherwise the place expires.
+    /// Anyone but agents: queues for a lease on these scopes. While they are held, the answer is
+    /// [`Answer::Waiting`]. The client repeats the request with the same id to keep its place and
+    /// to receive the lease. Otherwise the place expires.
     QueueLease {
         /// Sorted and unique; at most 16.
         scopes: Vec<Scope>,
@@ -196,17 +209,20 @@ pub enum Command {
         /// The token it was granted with.
         token: FencingToken,
     },
-    /// Anyone: acknowledges answers so that the coordinator can drop them. The client must not retry these requests.
+    /// Anyone: acknowledges answers so that the coordinator can drop them. The client must not
+    /// retry these requests.
     ForgetAnswers {
         /// At most 1024.
         requests: Vec<RequestId>,
     },
-    /// Human: replaces the policy. It also applies to existing permits, because a claim checks the limits again.
+    /// Human: replaces the policy. It also applies to existing permits, because a claim checks the
+    /// limits again.
     SetPolicy {
         /// Its version must be the current version plus one.
         policy: Box<Policy>,
     },
-    /// Human, or the agent itself: discards an agent's track record after its model, catalogue or calibration has changed.
+    /// Human, or the agent itself: discards an agent's track record after its model, catalogue or
+    /// calibration has changed.
     RestartEvidence {
         agent: AgentKind,
         /// What changed.
@@ -226,7 +242,8 @@ pub enum Command {
         /// The reason to record.
         why: String,
     },
-    /// Human: a backup of the ledger up to this revision is durable. Journals need not keep what it covers.
+    /// Human: a backup of the ledger up to this revision is durable. Journals need not keep what it
+    /// covers.
     BackupTaken {
         /// The last revision in the backup.
         revision: u64,
@@ -243,7 +260,8 @@ pub enum Command {
         /// The reason to record.
         why: String,
     },
-    /// Human: changes the coordinator's membership. The leader records the change, and carries it out if the answer is Done.
+    /// Human: changes the coordinator's membership. The leader records the change, and carries it
+    /// out if the answer is Done.
     ChangeMembers { change: MemberChange },
     /// Leader: advances the replicated clock, which drives every expiry.
     Tick,
@@ -261,7 +279,8 @@ pub enum Command {
         /// Services that are gone.
         gone: BTreeSet<ServiceId>,
     },
-    /// The proposing agent or the cluster's actuator: cancels an unclaimed entry that will not be carried out.
+    /// The proposing agent or the cluster's actuator: cancels an unclaimed entry that will not be
+    /// carried out.
     Withdraw {
         entry: EntryId,
         /// The actuator's epoch; 0 from an agent.
@@ -325,7 +344,8 @@ pub enum Answer {
         tokens: BTreeMap<Scope, FencingToken>,
         /// Coordinator time.
         expires_at: Timestamp,
-        /// When a waiter with higher priority preempts the lease. A renewal cannot extend it beyond this time.
+        /// When a waiter with higher priority preempts the lease. A renewal cannot extend it beyond
+        /// this time.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         preempt_at: Option<Timestamp>,
     },
@@ -333,7 +353,8 @@ pub enum Answer {
     Waiting {
         /// Number of waiters ahead of this one that want one of its scopes, capped at 1000.
         position: u32,
-        /// The place in the queue expires at this coordinator time unless the client repeats the request.
+        /// The place in the queue expires at this coordinator time unless the client repeats the
+        /// request.
         lapses_at: Timestamp,
     },
     /// The command succeeded.
@@ -360,7 +381,8 @@ pub struct WatchPage {
     pub changes: Vec<LedgerChange>,
     /// The revision to pass to the next watch.
     pub revision: u64,
-    /// True if the requested changes are no longer kept. Read the whole ledger, then continue from `revision`.
+    /// True if the requested changes are no longer kept. Read the whole ledger, then continue from
+    /// `revision`.
     pub compacted: bool,
     /// The coordinator's time. Nodes of earlier releases do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -395,18 +417,21 @@ pub struct StopView {
     pub keep_undos: bool,
     /// The principal that set STOP.
     pub by: String,
-    /// Number of claims whose writes may still be in flight. The status is "stopping" until it is 0.
+    /// Number of claims whose writes may still be in flight. The status is "stopping" until it
+    /// is 0.
     pub open_claims: u32,
     /// True if STOP is set, but a write may still be in flight or a fence is unconfirmed.
     #[serde(default)]
     pub stopping: bool,
-    /// Targets must reject all lower tokens. The last STOP issued it, so it is higher than every earlier token.
+    /// Targets must reject all lower tokens. The last STOP issued it, so it is higher than every
+    /// earlier token.
     #[serde(default)]
     pub fence_token: FencingToken,
     /// Clusters whose fences are confirmed for this stop epoch.
     #[serde(default)]
     pub fences_confirmed: Vec<ClusterName>,
-    /// Clusters whose actuator must still raise its fences to `fence_token` and send [`Command::FenceRaised`].
+    /// Clusters whose actuator must still raise its fences to `fence_token` and send
+    /// [`Command::FenceRaised`].
     #[serde(default)]
     pub fences_missing: Vec<ClusterName>,
     /// Who released the last STOP.
@@ -426,7 +451,8 @@ pub struct PhaseView {
     pub judgements_due: Vec<JudgementDue>,
 }
 
-/// An open circuit breaker. It blocks actions in a cluster until an operator sends [`Command::ResetBreaker`].
+/// An open circuit breaker. It blocks actions in a cluster until an operator sends
+/// [`Command::ResetBreaker`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BreakerView {
     /// Coordinator time.
@@ -455,7 +481,8 @@ pub struct CoordinatorStatus {
     /// Total number of live leases.
     #[serde(default)]
     pub leases_total: u64,
-    /// Violations since the start of the evidence. An invariant that is not listed was never broken.
+    /// Violations since the start of the evidence. An invariant that is not listed was never
+    /// broken.
     pub violations: BTreeMap<Invariant, u64>,
     /// Age of the newest facts by cluster, in milliseconds.
     pub facts_age_ms: BTreeMap<ClusterName, i64>,
@@ -500,12 +527,19 @@ impl Attributed {
     /// Creates a request without a proposer.
     #[must_use]
     pub const fn new(principal: Principal, request: Request) -> Self {
-        Self { principal, request, proposer: None }
+        Self {
+            principal,
+            request,
+            proposer: None,
+        }
     }
 
     /// Adds the leader that puts the request into the log.
     #[must_use]
     pub fn proposed_by(self, proposer: Proposer) -> Self {
-        Self { proposer: Some(proposer), ..self }
+        Self {
+            proposer: Some(proposer),
+            ..self
+        }
     }
 }

@@ -110,8 +110,13 @@ impl Diagnosis {
     /// named.
     #[must_use]
     pub fn stated(&self) -> Option<f64> {
-        let Verdict::Cause { cause, service, .. } = &self.verdict else { return None };
-        self.ranking.iter().find(|c| c.cause == *cause && c.service == *service).map(|c| c.probability)
+        let Verdict::Cause { cause, service, .. } = &self.verdict else {
+            return None;
+        };
+        self.ranking
+            .iter()
+            .find(|c| c.cause == *cause && c.service == *service)
+            .map(|c| c.probability)
     }
 }
 

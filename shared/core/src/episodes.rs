@@ -55,8 +55,19 @@ impl EpisodeGroups {
     /// Creates groups of one episode each, all from past days.
     #[must_use]
     pub fn of_one(right: u32, wrong: u32) -> Self {
-        let over = [(1, right), (0, wrong)].into_iter().filter(|(_, groups)| *groups > 0);
-        Self { over: over.map(|(right, groups)| Alike { right, of: 1, groups }).collect(), ..Self::default() }
+        let over = [(1, right), (0, wrong)]
+            .into_iter()
+            .filter(|(_, groups)| *groups > 0);
+        Self {
+            over: over
+                .map(|(right, groups)| Alike {
+                    right,
+                    of: 1,
+                    groups,
+                })
+                .collect(),
+            ..Self::default()
+        }
     }
 
     /// Counts an episode. An episode of an earlier day counts for the current day.
@@ -65,7 +76,11 @@ impl EpisodeGroups {
         let at = self.open.iter().position(|group| group.cause == cause);
         let at = at.unwrap_or_else(|| {
             if self.open.len() < CAUSES_A_DAY {
-                self.open.push(Group { cause: cause.to_owned(), right: 0, of: 0 });
+                self.open.push(Group {
+                    cause: cause.to_owned(),
+                    right: 0,
+                    of: 0,
+                });
             }
             self.open.len() - 1
         });
@@ -83,9 +98,17 @@ impl EpisodeGroups {
         for group in std::mem::take(&mut self.open) {
             let of = group.of.min(GROUP_MAX);
             let right = (u64::from(group.right) * u64::from(of) / u64::from(group.of)) as u32;
-            match self.over.iter_mut().find(|known| (known.right, known.of) == (right, of)) {
+            match self
+                .over
+                .iter_mut()
+                .find(|known| (known.right, known.of) == (right, of))
+            {
                 Some(known) => known.groups = known.groups.saturating_add(1),
-                None => self.over.push(Alike { right, of, groups: 1 }),
+                None => self.over.push(Alike {
+                    right,
+                    of,
+                    groups: 1,
+                }),
             }
         }
     }
@@ -107,7 +130,11 @@ impl EpisodeGroups {
     /// accuracies towards `to` refute. `None` without groups.
     fn search_bound(&self, mut rejected: f64, to: f64, alpha: f64) -> Option<f64> {
         let groups: f64 = self.over.iter().map(|alike| f64::from(alike.groups)).sum();
-        let shares: f64 = self.over.iter().map(|alike| alike.share() * f64::from(alike.groups)).sum();
+        let shares: f64 = self
+            .over
+            .iter()
+            .map(|alike| alike.share() * f64::from(alike.groups))
+            .sum();
         let mut accepted = (groups > 0.0).then(|| (shares / groups).clamp(MARGIN, 1.0 - MARGIN))?;
         if self.ln_winnings(rejected, to) < -alpha.ln() {
             return Some(rejected);
@@ -115,7 +142,11 @@ impl EpisodeGroups {
         // The winnings decrease as `p` approaches the mean, so bisection finds the limit.
         for _ in 0..20 {
             let middle = f64::midpoint(rejected, accepted);
-            if self.ln_winnings(middle, to) < -alpha.ln() { accepted = middle } else { rejected = middle }
+            if self.ln_winnings(middle, to) < -alpha.ln() {
+                accepted = middle
+            } else {
+                rejected = middle
+            }
         }
         Some(rejected)
     }
@@ -132,7 +163,10 @@ impl EpisodeGroups {
         let bet = |n: u32| {
             let instead = p + (to - p) * (f64::from(n) + 0.5) / f64::from(BETS);
             let stake = (instead - p) / (p * (1.0 - p));
-            self.over.iter().map(|alike| f64::from(alike.groups) * (stake * (alike.share() - p)).ln_1p()).sum::<f64>()
+            self.over
+                .iter()
+                .map(|alike| f64::from(alike.groups) * (stake * (alike.share() - p)).ln_1p())
+                .sum::<f64>()
         };
         let won: [f64; BETS as usize] = std::array::from_fn(|n| bet(n as u32));
         let most = won.into_iter().fold(f64::NEG_INFINITY, f64::max);
@@ -154,7 +188,10 @@ mod tests {
     fn bounds_contain_mean_and_narrow_with_data() {
         let bounds = |groups: EpisodeGroups| (groups.at_least(0.05), groups.at_most(0.05));
         let (low, high) = bounds(EpisodeGroups::of_one(95, 5));
-        assert!(0.8 < low && low < 0.95 && 0.95 < high && high < 1.0, "{low} {high}");
+        assert!(
+            0.8 < low && low < 0.95 && 0.95 < high && high < 1.0,
+            "{low} {high}"
+        );
         let (lower, higher) = bounds(EpisodeGroups::of_one(950, 50));
         assert!(lower > low && higher < high);
         assert_eq!(bounds(EpisodeGroups::default()), (0.0, 1.0));
@@ -176,17 +213,31 @@ mod tests {
         apart.end_days_before(20);
         shared.end_days_before(20);
         assert!(apart.at_least(0.05) > before, "the last day was still open");
-        assert_eq!(apart.at_least(0.05), EpisodeGroups::of_one(100, 0).at_least(0.05));
-        assert_eq!(shared.at_least(0.05), EpisodeGroups::of_one(20, 0).at_least(0.05));
+        assert_eq!(
+            apart.at_least(0.05),
+            EpisodeGroups::of_one(100, 0).at_least(0.05)
+        );
+        assert_eq!(
+            shared.at_least(0.05),
+            EpisodeGroups::of_one(20, 0).at_least(0.05)
+        );
     }
 
     #[test]
     fn memory_is_bounded() {
         let mut groups = EpisodeGroups::default();
         for n in 0..100_000_u32 {
-            groups.count(i64::from(n / 1000), &format!("cause {}", n % 90), n % 7 != 0);
+            groups.count(
+                i64::from(n / 1000),
+                &format!("cause {}", n % 90),
+                n % 7 != 0,
+            );
         }
         assert!(groups.open.len() <= CAUSES_A_DAY);
-        assert!(groups.over.len() <= ((GROUP_MAX + 1) * (GROUP_MAX + 2) / 2) as usize, "{}", groups.over.len());
+        assert!(
+            groups.over.len() <= ((GROUP_MAX + 1) * (GROUP_MAX + 2) / 2) as usize,
+            "{}",
+            groups.over.len()
+        );
     }
 }

@@ -49,10 +49,28 @@ impl ClusterFacts {
     /// set of services that are gone.
     #[must_use]
     pub fn changes_since(&self, before: &Self) -> (Self, BTreeSet<ServiceId>) {
-        let is_other = |(service, facts): &(&ServiceId, &ServiceFacts)| before.services.get(*service) != Some(*facts);
-        let changed = self.services.iter().filter(is_other).map(|(service, facts)| (service.clone(), facts.clone())).collect();
-        let gone = before.services.keys().filter(|service| !self.services.contains_key(*service)).cloned().collect();
-        (Self { services: changed, ..self.without_services() }, gone)
+        let is_other = |(service, facts): &(&ServiceId, &ServiceFacts)| {
+            before.services.get(*service) != Some(*facts)
+        };
+        let changed = self
+            .services
+            .iter()
+            .filter(is_other)
+            .map(|(service, facts)| (service.clone(), facts.clone()))
+            .collect();
+        let gone = before
+            .services
+            .keys()
+            .filter(|service| !self.services.contains_key(*service))
+            .cloned()
+            .collect();
+        (
+            Self {
+                services: changed,
+                ..self.without_services()
+            },
+            gone,
+        )
     }
 
     /// Applies a later reading that contains only the changes.
@@ -67,7 +85,14 @@ impl ClusterFacts {
     /// Returns the reading without its services.
     #[must_use]
     pub fn without_services(&self) -> Self {
-        let Self { cluster, observer_epoch, seq, echo, graph_version, services: _ } = self;
+        let Self {
+            cluster,
+            observer_epoch,
+            seq,
+            echo,
+            graph_version,
+            services: _,
+        } = self;
         Self {
             cluster: cluster.clone(),
             observer_epoch: *observer_epoch,
@@ -105,13 +130,15 @@ pub struct ServiceFacts {
     pub foreign_rollout: bool,
     /// Label `picket.dev/managed: "false"`: picket must not touch it.
     pub protected: bool,
-    /// Labels under `picket.dev/`, without that prefix, for the user's rules; at most [`LABELS_MAX`].
+    /// Labels under `picket.dev/`, without that prefix, for the user's rules; at most
+    /// [`LABELS_MAX`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
     /// Why a person must approve every change of it (I13).
     #[serde(default, skip_serializing_if = "Guard::is_unknown")]
     pub guard: Guard,
-    /// Minimum number of ready pods during a rollout, according to the update strategy; `None` if unknown.
+    /// Minimum number of ready pods during a rollout, according to the update strategy; `None` if
+    /// unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_ready: Option<u32>,
 }
@@ -120,7 +147,9 @@ impl ServiceFacts {
     /// Returns true if the label `picket.dev/scale-to-zero` is `"true"`.
     #[must_use]
     pub fn may_scale_to_zero(&self) -> bool {
-        self.labels.get(SCALE_TO_ZERO).is_some_and(|value| value == "true")
+        self.labels
+            .get(SCALE_TO_ZERO)
+            .is_some_and(|value| value == "true")
     }
 }
 
@@ -135,11 +164,22 @@ mod tests {
             seq,
             services: services
                 .iter()
-                .map(|(name, ready)| (ServiceId::new("east", "shop", name), ServiceFacts { ready: *ready, ..Default::default() }))
+                .map(|(name, ready)| {
+                    (
+                        ServiceId::new("east", "shop", name),
+                        ServiceFacts {
+                            ready: *ready,
+                            ..Default::default()
+                        },
+                    )
+                })
                 .collect(),
             ..ClusterFacts::default()
         };
-        let (before, after) = (reading(1, &[("cart", 3), ("pay", 2), ("old", 1)]), reading(2, &[("cart", 3), ("pay", 1), ("new", 1)]));
+        let (before, after) = (
+            reading(1, &[("cart", 3), ("pay", 2), ("old", 1)]),
+            reading(2, &[("cart", 3), ("pay", 1), ("new", 1)]),
+        );
         let (changes, gone) = after.changes_since(&before);
         assert_eq!((changes.services.len(), gone.len()), (2, 1));
         let mut known = before;

@@ -1,4 +1,5 @@
-//! Changes that operators made to solve a problem. They are independent evidence for or against Picket's proposal, because Picket did not prompt them (docs/autonomy.md).
+//! Changes that operators made to solve a problem. They are independent evidence for or against
+//! Picket's proposal, because Picket did not prompt them (docs/autonomy.md).
 
 use crate::action::Remediation;
 use crate::ports::Readings;
@@ -46,7 +47,12 @@ impl fmt::Display for ForeignChange {
             Self::RolledBack => f.write_str("rolled it back"),
             Self::MemoryLimit { from, to } => {
                 let mebibytes = |bytes: &f64| bytes / f64::from(1 << 20);
-                write!(f, "set its memory limit from {:.0} to {:.0} MiB", mebibytes(from), mebibytes(to))
+                write!(
+                    f,
+                    "set its memory limit from {:.0} to {:.0} MiB",
+                    mebibytes(from),
+                    mebibytes(to)
+                )
             }
         }
     }
@@ -54,11 +60,20 @@ impl fmt::Display for ForeignChange {
 
 /// Field managers that follow their own rules, so their changes do not show what a person thinks.
 /// GitOps controllers are not listed, because they carry out what people have merged.
-const CONTROLLERS: [&str; 6] = ["kube-controller-manager", "keda-operator", "vpa-admission-controller", "vpa-updater", "kubelet", "picket"];
+const CONTROLLERS: [&str; 6] = [
+    "kube-controller-manager",
+    "keda-operator",
+    "vpa-admission-controller",
+    "vpa-updater",
+    "kubelet",
+    "picket",
+];
 
 /// Returns the field manager if a person is behind it.
 fn human_manager(manager: Option<&String>) -> Option<&str> {
-    manager.map(String::as_str).filter(|manager| !CONTROLLERS.contains(manager))
+    manager
+        .map(String::as_str)
+        .filter(|manager| !CONTROLLERS.contains(manager))
 }
 
 /// Returns the changes that people made to a workload between two readings, each with its field
@@ -67,13 +82,20 @@ fn human_manager(manager: Option<&String>) -> Option<&str> {
 pub fn changes(before: &Readings, after: &Readings) -> Vec<(ForeignChange, String)> {
     let mut found = Vec::new();
     let writes = &after.last_writes;
-    if let (Some(from), Some(to), Some(by)) = (before.replicas_desired, after.replicas_desired, human_manager(writes.replicas_by.as_ref()))
-        && from != to
+    if let (Some(from), Some(to), Some(by)) = (
+        before.replicas_desired,
+        after.replicas_desired,
+        human_manager(writes.replicas_by.as_ref()),
+    ) && from != to
     {
         found.push((ForeignChange::Scaled { from, to }, by.to_owned()));
     }
-    let Some(by) = human_manager(writes.template_by.as_ref()) else { return found };
-    if writes.template.is_some() && writes.template != before.last_writes.template && writes.template == before.last_writes.template_before
+    let Some(by) = human_manager(writes.template_by.as_ref()) else {
+        return found;
+    };
+    if writes.template.is_some()
+        && writes.template != before.last_writes.template
+        && writes.template == before.last_writes.template_before
     {
         found.push((ForeignChange::RolledBack, by.to_owned()));
     } else if let (Some(from), Some(to)) = (before.memory_limit_bytes, after.memory_limit_bytes)
@@ -90,10 +112,18 @@ pub fn changes(before: &Readings, after: &Readings) -> Vec<(ForeignChange, Strin
 #[must_use]
 pub fn agrees(proposed: &Remediation, change: &ForeignChange) -> Option<bool> {
     match (proposed, change) {
-        (Remediation::Scale { replicas, from: had }, ForeignChange::Scaled { from, to }) => Some((replicas > had) == (to > from)),
+        (
+            Remediation::Scale {
+                replicas,
+                from: had,
+            },
+            ForeignChange::Scaled { from, to },
+        ) => Some((replicas > had) == (to > from)),
         (Remediation::Rollback { .. }, ForeignChange::RolledBack) => Some(true),
         (_, ForeignChange::RolledBack) => Some(false),
-        (Remediation::SetMemoryLimit { .. }, ForeignChange::MemoryLimit { from, to }) => Some(to > from),
+        (Remediation::SetMemoryLimit { .. }, ForeignChange::MemoryLimit { from, to }) => {
+            Some(to > from)
+        }
         _ => None,
     }
 }
@@ -101,7 +131,8 @@ pub fn agrees(proposed: &Remediation, change: &ForeignChange) -> Option<bool> {
 /// A change that operators made while Picket's proposal was not carried out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ForeignEvidence {
-    /// True if the change matches the proposal; false if it is the opposite or remedies another cause.
+    /// True if the change matches the proposal; false if it is the opposite or remedies another
+    /// cause.
     pub agrees: bool,
     /// A description, such as `rolled it back`.
     pub what: String,
@@ -132,30 +163,96 @@ mod tests {
     #[test]
     fn ignores_changes_by_controllers() {
         let before = readings(3, "v2", "v1", 512.0, "kubectl-edit");
-        let found = |after: Readings| changes(&before, &after).into_iter().map(|(change, _)| change).collect::<Vec<_>>();
+        let found = |after: Readings| {
+            changes(&before, &after)
+                .into_iter()
+                .map(|(change, _)| change)
+                .collect::<Vec<_>>()
+        };
         assert_eq!(found(before.clone()), []);
-        assert_eq!(found(readings(5, "v2", "v1", 512.0, "kubectl")), [ForeignChange::Scaled { from: 3, to: 5 }]);
-        assert_eq!(found(readings(3, "v1", "v2", 512.0, "kubectl-rollout")), [ForeignChange::RolledBack]);
-        assert_eq!(found(readings(3, "v3", "v2", 1024.0, "argocd-controller")), [ForeignChange::MemoryLimit { from: 512.0, to: 1024.0 }]);
-        assert_eq!(found(readings(3, "v3", "v2", 512.0, "kubectl-edit")), [], "a new release may be anything");
+        assert_eq!(
+            found(readings(5, "v2", "v1", 512.0, "kubectl")),
+            [ForeignChange::Scaled { from: 3, to: 5 }]
+        );
+        assert_eq!(
+            found(readings(3, "v1", "v2", 512.0, "kubectl-rollout")),
+            [ForeignChange::RolledBack]
+        );
+        assert_eq!(
+            found(readings(3, "v3", "v2", 1024.0, "argocd-controller")),
+            [ForeignChange::MemoryLimit {
+                from: 512.0,
+                to: 1024.0
+            }]
+        );
+        assert_eq!(
+            found(readings(3, "v3", "v2", 512.0, "kubectl-edit")),
+            [],
+            "a new release may be anything"
+        );
         for controller in CONTROLLERS {
-            assert_eq!(found(readings(9, "v1", "v2", 99.0, controller)), [], "{controller}");
+            assert_eq!(
+                found(readings(9, "v1", "v2", 99.0, controller)),
+                [],
+                "{controller}"
+            );
         }
-        assert_eq!(changes(&before, &Readings { last_writes: LastWrites::default(), ..readings(9, "v1", "v2", 9.0, "x") }), []);
+        assert_eq!(
+            changes(
+                &before,
+                &Readings {
+                    last_writes: LastWrites::default(),
+                    ..readings(9, "v1", "v2", 9.0, "x")
+                }
+            ),
+            []
+        );
     }
 
     #[test]
     fn the_same_remedy_agrees_and_its_opposite_does_not() {
-        let up = Remediation::Scale { replicas: 5, from: 3 };
-        assert_eq!(agrees(&up, &ForeignChange::Scaled { from: 3, to: 4 }), Some(true));
-        assert_eq!(agrees(&up, &ForeignChange::Scaled { from: 3, to: 1 }), Some(false));
-        assert_eq!(agrees(&up, &ForeignChange::RolledBack), Some(false), "the release was the cause");
+        let up = Remediation::Scale {
+            replicas: 5,
+            from: 3,
+        };
+        assert_eq!(
+            agrees(&up, &ForeignChange::Scaled { from: 3, to: 4 }),
+            Some(true)
+        );
+        assert_eq!(
+            agrees(&up, &ForeignChange::Scaled { from: 3, to: 1 }),
+            Some(false)
+        );
+        assert_eq!(
+            agrees(&up, &ForeignChange::RolledBack),
+            Some(false),
+            "the release was the cause"
+        );
         let back = Remediation::Rollback { to_revision: 1 };
         assert_eq!(agrees(&back, &ForeignChange::RolledBack), Some(true));
-        assert_eq!(agrees(&back, &ForeignChange::Scaled { from: 3, to: 5 }), None, "a stopgap says nothing of the cause");
-        let limit = Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 1 << 30 };
-        assert_eq!(agrees(&limit, &ForeignChange::MemoryLimit { from: 1.0, to: 2.0 }), Some(true));
-        assert_eq!(agrees(&limit, &ForeignChange::MemoryLimit { from: 2.0, to: 1.0 }), Some(false));
-        assert_eq!(agrees(&Remediation::RolloutRestart, &ForeignChange::Scaled { from: 3, to: 5 }), None);
+        assert_eq!(
+            agrees(&back, &ForeignChange::Scaled { from: 3, to: 5 }),
+            None,
+            "a stopgap says nothing of the cause"
+        );
+        let limit = Remediation::SetMemoryLimit {
+            container: "cart".into(),
+            limit_bytes: 1 << 30,
+        };
+        assert_eq!(
+            agrees(&limit, &ForeignChange::MemoryLimit { from: 1.0, to: 2.0 }),
+            Some(true)
+        );
+        assert_eq!(
+            agrees(&limit, &ForeignChange::MemoryLimit { from: 2.0, to: 1.0 }),
+            Some(false)
+        );
+        assert_eq!(
+            agrees(
+                &Remediation::RolloutRestart,
+                &ForeignChange::Scaled { from: 3, to: 5 }
+            ),
+            None
+        );
     }
 }

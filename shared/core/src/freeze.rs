@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 const MINUTE_MS: i64 = 60_000;
 const DAY_MINUTES: i64 = 24 * 60;
 
-/// A period in which Picket makes no changes. Undos are exempt, because they restore the previous state.
+/// A period in which Picket makes no changes. Undos are exempt, because they restore the previous
+/// state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Freeze {
     /// `None` matches all clusters.
@@ -75,7 +76,11 @@ impl FreezeTime {
     pub fn holds(&self, now: Timestamp) -> bool {
         match self {
             Self::Between { from, until } => (*from..*until).contains(&now),
-            Self::Weekly { days, from_minute, minutes } => days.iter().any(|day| {
+            Self::Weekly {
+                days,
+                from_minute,
+                minutes,
+            } => days.iter().any(|day| {
                 let week = 7 * DAY_MINUTES;
                 let begins = *day as i64 * DAY_MINUTES + i64::from(*from_minute);
                 (minute_of_week(now) - begins).rem_euclid(week) < i64::from(*minutes).min(week)
@@ -93,8 +98,13 @@ impl Freeze {
     /// Returns true if the freeze forbids this action.
     #[must_use]
     pub fn covers(&self, action: &Action, now: Timestamp) -> bool {
-        self.cluster.as_ref().is_none_or(|c| *c == action.service.cluster)
-            && self.namespace.as_ref().is_none_or(|n| *n == action.service.namespace)
+        self.cluster
+            .as_ref()
+            .is_none_or(|c| *c == action.service.cluster)
+            && self
+                .namespace
+                .as_ref()
+                .is_none_or(|n| *n == action.service.namespace)
             && !self.except.contains(&action.kind())
             && self.when.holds(now)
     }
@@ -104,7 +114,11 @@ impl Freeze {
 #[must_use]
 pub fn check_freezes(freezes: &[Freeze], action: &Action, now: Timestamp) -> Option<Violation> {
     let freeze = freezes.iter().find(|freeze| freeze.covers(action, now))?;
-    Some(Violation::new(LimitRule::ChangeFreeze, None, format!("changes are frozen: {}", freeze.why)))
+    Some(Violation::new(
+        LimitRule::ChangeFreeze,
+        None,
+        format!("changes are frozen: {}", freeze.why),
+    ))
 }
 
 #[cfg(test)]
@@ -117,41 +131,94 @@ mod tests {
     const FRIDAY_EVENING: Timestamp = Timestamp(1_795_816_800_000);
 
     fn freeze(when: FreezeTime) -> Freeze {
-        Freeze { cluster: None, namespace: None, when, except: vec![], why: "release night".into() }
+        Freeze {
+            cluster: None,
+            namespace: None,
+            when,
+            except: vec![],
+            why: "release night".into(),
+        }
     }
 
     fn act(remediation: Remediation) -> Action {
-        Action { service: ServiceId::new("east", "shop", "cart"), remediation }
+        Action {
+            service: ServiceId::new("east", "shop", "cart"),
+            remediation,
+        }
     }
 
     #[test]
     fn a_week_begins_on_monday_and_windows_run_past_midnight() {
-        let weekly = |days: &[Weekday], from_minute, minutes| FreezeTime::Weekly { days: days.to_vec(), from_minute, minutes };
+        let weekly = |days: &[Weekday], from_minute, minutes| FreezeTime::Weekly {
+            days: days.to_vec(),
+            from_minute,
+            minutes,
+        };
         let after = |minutes: i64| FRIDAY_EVENING.plus_ms(minutes * MINUTE_MS);
         let night = weekly(&[Weekday::Friday], 22 * 60, 8 * 60);
-        assert!(!night.holds(after(-1)) && night.holds(after(0)) && night.holds(after(479)) && !night.holds(after(480)));
+        assert!(
+            !night.holds(after(-1))
+                && night.holds(after(0))
+                && night.holds(after(479))
+                && !night.holds(after(480))
+        );
         let sunday = weekly(&[Weekday::Sunday], 23 * 60, 120);
-        assert!(sunday.holds(after(2 * 24 * 60 + 60)) && sunday.holds(after(2 * 24 * 60 + 179)), "over the end of the week");
+        assert!(
+            sunday.holds(after(2 * 24 * 60 + 60)) && sunday.holds(after(2 * 24 * 60 + 179)),
+            "over the end of the week"
+        );
         assert!(!weekly(&[], 0, 1440).holds(FRIDAY_EVENING));
-        assert!(weekly(&[Weekday::Saturday], 0, u16::MAX).holds(FRIDAY_EVENING), "a week at most, which is always");
+        assert!(
+            weekly(&[Weekday::Saturday], 0, u16::MAX).holds(FRIDAY_EVENING),
+            "a week at most, which is always"
+        );
     }
 
     #[test]
     fn freeze_covers_only_matching_actions() {
-        let when = FreezeTime::Between { from: FRIDAY_EVENING, until: FRIDAY_EVENING.plus_ms(1000) };
+        let when = FreezeTime::Between {
+            from: FRIDAY_EVENING,
+            until: FRIDAY_EVENING.plus_ms(1000),
+        };
         let restart = act(Remediation::RolloutRestart);
         let all = freeze(when);
         let said = check_freezes(std::slice::from_ref(&all), &restart, FRIDAY_EVENING).unwrap();
-        assert_eq!((said.rule, said.reason.as_str()), (LimitRule::ChangeFreeze, "changes are frozen: release night"));
-        assert!(check_freezes(std::slice::from_ref(&all), &restart, FRIDAY_EVENING.plus_ms(1000)).is_none());
+        assert_eq!(
+            (said.rule, said.reason.as_str()),
+            (LimitRule::ChangeFreeze, "changes are frozen: release night")
+        );
+        assert!(
+            check_freezes(
+                std::slice::from_ref(&all),
+                &restart,
+                FRIDAY_EVENING.plus_ms(1000)
+            )
+            .is_none()
+        );
         for other in [
-            Freeze { cluster: Some("west".into()), ..all.clone() },
-            Freeze { namespace: Some("pay".into()), ..all.clone() },
-            Freeze { except: vec![RemediationKind::RolloutRestart], ..all.clone() },
+            Freeze {
+                cluster: Some("west".into()),
+                ..all.clone()
+            },
+            Freeze {
+                namespace: Some("pay".into()),
+                ..all.clone()
+            },
+            Freeze {
+                except: vec![RemediationKind::RolloutRestart],
+                ..all.clone()
+            },
         ] {
             assert!(!other.covers(&restart, FRIDAY_EVENING), "{other:?}");
         }
-        let shop = Freeze { namespace: Some("shop".into()), except: vec![RemediationKind::Quarantine], ..all };
-        assert!(shop.covers(&restart, FRIDAY_EVENING) && !shop.covers(&act(Remediation::Quarantine), FRIDAY_EVENING));
+        let shop = Freeze {
+            namespace: Some("shop".into()),
+            except: vec![RemediationKind::Quarantine],
+            ..all
+        };
+        assert!(
+            shop.covers(&restart, FRIDAY_EVENING)
+                && !shop.covers(&act(Remediation::Quarantine), FRIDAY_EVENING)
+        );
     }
 }

@@ -74,11 +74,19 @@ impl ServiceGraph {
     }
 
     /// Records `count` calls. Calls of a service to itself are ignored.
-    pub fn observe_call(&mut self, caller: &ServiceId, callee: &ServiceId, at: Timestamp, count: u64) {
+    pub fn observe_call(
+        &mut self,
+        caller: &ServiceId,
+        callee: &ServiceId,
+        at: Timestamp,
+        count: u64,
+    ) {
         if caller == callee {
             return;
         }
-        let (Some(from), Some(to)) = (self.node(caller), self.node(callee)) else { return };
+        let (Some(from), Some(to)) = (self.node(caller), self.node(callee)) else {
+            return;
+        };
         if let Some(edge) = self.graph.find_edge(from, to) {
             let (seen, calls) = &mut self.graph[edge];
             *seen = (*seen).max(at);
@@ -93,15 +101,22 @@ impl ServiceGraph {
     /// traffic still exists.
     pub fn forget_calls_before(&mut self, before: Timestamp) {
         let edges = self.graph.edge_count();
-        self.graph.retain_edges(|graph, edge| graph[edge].0 >= before);
+        self.graph
+            .retain_edges(|graph, edge| graph[edge].0 >= before);
         if self.graph.edge_count() != edges {
             self.version += 1;
         }
     }
 
     fn neighbours(&self, service: &ServiceId, direction: Direction) -> Vec<ServiceId> {
-        let Some(node) = self.index.get(service) else { return Vec::new() };
-        let mut found: Vec<_> = self.graph.neighbors_directed(*node, direction).map(|n| self.graph[n].clone()).collect();
+        let Some(node) = self.index.get(service) else {
+            return Vec::new();
+        };
+        let mut found: Vec<_> = self
+            .graph
+            .neighbors_directed(*node, direction)
+            .map(|n| self.graph[n].clone())
+            .collect();
         found.sort_unstable();
         found
     }
@@ -120,7 +135,9 @@ impl ServiceGraph {
 
     fn reachable(&self, service: &ServiceId, direction: Direction) -> BTreeMap<ServiceId, u32> {
         let mut found = BTreeMap::new();
-        let Some(start) = self.index.get(service) else { return found };
+        let Some(start) = self.index.get(service) else {
+            return found;
+        };
         let mut seen = BTreeSet::from([*start]);
         let mut queue = VecDeque::from([(*start, 0)]);
         while let Some((node, hops)) = queue.pop_front() {
@@ -170,12 +187,21 @@ impl ServiceGraph {
     /// Returns the calls among these services and their direct neighbours.
     #[must_use]
     pub fn calls_around(&self, services: &[ServiceId]) -> Vec<(ServiceId, ServiceId)> {
-        let near: BTreeSet<_> = services.iter().filter_map(|s| self.index.get(s)).copied().collect();
+        let near: BTreeSet<_> = services
+            .iter()
+            .filter_map(|s| self.index.get(s))
+            .copied()
+            .collect();
         let mut calls: Vec<_> = self
             .graph
             .edge_references()
             .filter(|e| near.contains(&e.source()) || near.contains(&e.target()))
-            .map(|e| (self.graph[e.source()].clone(), self.graph[e.target()].clone()))
+            .map(|e| {
+                (
+                    self.graph[e.source()].clone(),
+                    self.graph[e.target()].clone(),
+                )
+            })
             .collect();
         calls.sort_unstable();
         calls
@@ -195,7 +221,11 @@ impl ServiceGraph {
             })
             .collect();
         calls.sort_unstable_by(|a, b| (&a.caller, &a.callee).cmp(&(&b.caller, &b.callee)));
-        GraphSnapshot { version: self.version, services: self.index.keys().cloned().collect(), calls }
+        GraphSnapshot {
+            version: self.version,
+            services: self.index.keys().cloned().collect(),
+            calls,
+        }
     }
 
     /// Creates a graph from a snapshot, with the same version.
@@ -232,7 +262,10 @@ mod tests {
     #[test]
     fn dependants_are_transitive_callers() {
         let graph = chain();
-        assert_eq!(graph.dependants(&id("db")), BTreeMap::from([(id("cart"), 1), (id("web"), 2)]));
+        assert_eq!(
+            graph.dependants(&id("db")),
+            BTreeMap::from([(id("cart"), 1), (id("web"), 2)])
+        );
         assert_eq!(graph.dependencies(&id("web")).len(), 3);
         assert_eq!(graph.distance(&id("db"), &id("search")), Some(3));
         assert_eq!(graph.distance(&id("db"), &id("nobody")), None);
@@ -243,7 +276,11 @@ mod tests {
         let mut graph = chain();
         let version = graph.version();
         graph.observe_call(&id("web"), &id("cart"), Timestamp(99), 1);
-        assert_eq!(graph.version(), version, "a known edge changes nothing of the shape");
+        assert_eq!(
+            graph.version(),
+            version,
+            "a known edge changes nothing of the shape"
+        );
         graph.forget_calls_before(Timestamp(50));
         assert!(graph.version() > version);
         assert_eq!(graph.callees(&id("web")), [id("cart")]);
@@ -253,6 +290,9 @@ mod tests {
     #[test]
     fn snapshot_round_trips() {
         let graph = chain();
-        assert_eq!(ServiceGraph::from_snapshot(&graph.snapshot()).snapshot(), graph.snapshot());
+        assert_eq!(
+            ServiceGraph::from_snapshot(&graph.snapshot()).snapshot(),
+            graph.snapshot()
+        );
     }
 }

@@ -10,8 +10,22 @@ use crate::limits::{LimitRule, Violation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Why a workload is changed only with a person's approval. (`picket.dev/managed=false` is stricter: such a workload is never changed.)
-#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+/// Why a workload is changed only with a person's approval. (`picket.dev/managed=false` is
+/// stricter: such a workload is never changed.)
+#[derive(
+    Copy,
+    Clone,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Guard {
     /// The observer has not checked the workload, or could not read all the objects needed.
@@ -46,7 +60,10 @@ impl Guard {
     pub const fn why(self) -> Option<&'static str> {
         Some(match self {
             Self::Free => return None,
-            Self::Unknown => "the observer cannot tell whether the cluster depends on it (`picket doctor` names a missing right)",
+            Self::Unknown => {
+                "the observer cannot tell whether the cluster depends on it (`picket doctor` names \
+                 a missing right)"
+            }
             Self::SystemNamespace => "it is in a system namespace",
             Self::PriorityClass => "its priority class is critical to the cluster",
             Self::ClusterDns => "it serves the cluster's DNS",
@@ -66,9 +83,12 @@ fn kept_ready(action: &Action, known: &ServiceFacts) -> Option<u32> {
         | Remediation::Rollback { .. }
         | Remediation::SetMemoryLimit { .. }
         | Remediation::SetResources { .. } => known.kept_ready,
-        Remediation::Scale { replicas: kept, .. } | Remediation::SetReplicaBounds { min: kept, .. } => Some(*kept),
+        Remediation::Scale { replicas: kept, .. }
+        | Remediation::SetReplicaBounds { min: kept, .. } => Some(*kept),
         // A NetworkPolicy blocks the traffic of a workload, but its pods stay ready.
-        Remediation::ExpandVolume { .. } | Remediation::RenewCertificate { .. } | Remediation::Quarantine => Some(known.ready),
+        Remediation::ExpandVolume { .. }
+        | Remediation::RenewCertificate { .. }
+        | Remediation::Quarantine => Some(known.ready),
     }
 }
 
@@ -78,17 +98,28 @@ fn kept_ready(action: &Action, known: &ServiceFacts) -> Option<u32> {
 pub fn check_guard(action: &Action, known: &ServiceFacts) -> Vec<Violation> {
     let service = &action.service;
     let asks = |rule, why: String| Violation::new(rule, Some(Invariant::I13), why);
-    if matches!(action.remediation, Remediation::Scale { replicas: 0, .. }) && known.may_scale_to_zero() {
+    if matches!(action.remediation, Remediation::Scale { replicas: 0, .. })
+        && known.may_scale_to_zero()
+    {
         return Vec::new();
     }
     let mut reasons = Vec::new();
     if let Some(why) = known.guard.why() {
-        reasons.push(asks(LimitRule::Guarded, format!("a person must approve a change of {service}: {why}")));
+        reasons.push(asks(
+            LimitRule::Guarded,
+            format!("a person must approve a change of {service}: {why}"),
+        ));
     }
     match kept_ready(action, known) {
         _ if known.ready == 0 => {}
-        Some(0) => reasons.push(asks(LimitRule::LastReadyPod, format!("{service} would be left without a ready pod"))),
-        None => reasons.push(asks(LimitRule::LastReadyPod, format!("whether a rollout leaves {service} a ready pod is not known"))),
+        Some(0) => reasons.push(asks(
+            LimitRule::LastReadyPod,
+            format!("{service} would be left without a ready pod"),
+        )),
+        None => reasons.push(asks(
+            LimitRule::LastReadyPod,
+            format!("whether a rollout leaves {service} a ready pod is not known"),
+        )),
         Some(_) => {}
     }
     reasons
@@ -101,13 +132,27 @@ mod tests {
     use crate::ids::ServiceId;
 
     fn free(ready: u32, kept_ready: Option<u32>) -> ServiceFacts {
-        ServiceFacts { ready, total: ready, desired: ready, guard: Guard::Free, kept_ready, ..ServiceFacts::default() }
+        ServiceFacts {
+            ready,
+            total: ready,
+            desired: ready,
+            guard: Guard::Free,
+            kept_ready,
+            ..ServiceFacts::default()
+        }
     }
 
     fn asked(remediation: Remediation, known: &ServiceFacts) -> Vec<LimitRule> {
-        let action = Action { service: ServiceId::new("east", "shop", "cart"), remediation };
+        let action = Action {
+            service: ServiceId::new("east", "shop", "cart"),
+            remediation,
+        };
         let reasons = check_guard(&action, known);
-        assert!(reasons.iter().all(|reason| reason.invariant == Some(Invariant::I13)));
+        assert!(
+            reasons
+                .iter()
+                .all(|reason| reason.invariant == Some(Invariant::I13))
+        );
         reasons.into_iter().map(|reason| reason.rule).collect()
     }
 
@@ -120,35 +165,96 @@ mod tests {
         for remediation in [
             Remediation::RolloutRestart,
             Remediation::Rollback { to_revision: 3 },
-            Remediation::SetMemoryLimit { container: "c".into(), limit_bytes: 1 },
+            Remediation::SetMemoryLimit {
+                container: "c".into(),
+                limit_bytes: 1,
+            },
         ] {
             assert_eq!(asked(remediation.clone(), &free(3, Some(2))), []);
-            assert_eq!(asked(remediation.clone(), &free(1, Some(0))), [LimitRule::LastReadyPod]);
-            assert_eq!(asked(remediation.clone(), &free(1, None)), [LimitRule::LastReadyPod], "unknown strategy");
-            assert_eq!(asked(remediation, &free(0, Some(0))), [], "there is none to lose");
+            assert_eq!(
+                asked(remediation.clone(), &free(1, Some(0))),
+                [LimitRule::LastReadyPod]
+            );
+            assert_eq!(
+                asked(remediation.clone(), &free(1, None)),
+                [LimitRule::LastReadyPod],
+                "unknown strategy"
+            );
+            assert_eq!(
+                asked(remediation, &free(0, Some(0))),
+                [],
+                "there is none to lose"
+            );
         }
-        assert_eq!((asked(scale(1), &free(3, Some(0))), asked(scale(0), &free(3, Some(2)))), (vec![], vec![LimitRule::LastReadyPod]));
+        assert_eq!(
+            (
+                asked(scale(1), &free(3, Some(0))),
+                asked(scale(0), &free(3, Some(2)))
+            ),
+            (vec![], vec![LimitRule::LastReadyPod])
+        );
         assert_eq!(asked(Remediation::Quarantine, &free(3, Some(0))), []);
     }
 
     #[test]
     fn guarded_workload_always_needs_approval() {
-        let guards = [Guard::Unknown, Guard::SystemNamespace, Guard::PriorityClass, Guard::ClusterDns, Guard::Webhook, Guard::ApiService];
+        let guards = [
+            Guard::Unknown,
+            Guard::SystemNamespace,
+            Guard::PriorityClass,
+            Guard::ClusterDns,
+            Guard::Webhook,
+            Guard::ApiService,
+        ];
         for guard in guards.into_iter().chain([Guard::Component, Guard::Picket]) {
-            let known = ServiceFacts { guard, ..free(3, Some(2)) };
-            for remediation in [scale(5), Remediation::Quarantine, Remediation::RenewCertificate { secret: "tls".into() }] {
-                assert_eq!(asked(remediation, &known), [LimitRule::Guarded], "{guard:?}");
+            let known = ServiceFacts {
+                guard,
+                ..free(3, Some(2))
+            };
+            for remediation in [
+                scale(5),
+                Remediation::Quarantine,
+                Remediation::RenewCertificate {
+                    secret: "tls".into(),
+                },
+            ] {
+                assert_eq!(
+                    asked(remediation, &known),
+                    [LimitRule::Guarded],
+                    "{guard:?}"
+                );
             }
         }
-        assert_eq!(asked(scale(0), &ServiceFacts { ready: 2, ..ServiceFacts::default() }).len(), 2, "facts of an older observer");
+        assert_eq!(
+            asked(
+                scale(0),
+                &ServiceFacts {
+                    ready: 2,
+                    ..ServiceFacts::default()
+                }
+            )
+            .len(),
+            2,
+            "facts of an older observer"
+        );
     }
 
     #[test]
     fn scale_to_zero_label_exempts_only_scaling() {
         let mut known = free(3, Some(0));
-        known.labels.insert(SCALE_TO_ZERO.to_owned(), "true".to_owned());
-        assert_eq!((asked(scale(0), &known), asked(Remediation::RolloutRestart, &known)), (vec![], vec![LimitRule::LastReadyPod]));
-        known.labels.insert(SCALE_TO_ZERO.to_owned(), "false".to_owned());
+        known
+            .labels
+            .insert(SCALE_TO_ZERO.to_owned(), "true".to_owned());
+        assert_eq!(
+            (
+                asked(scale(0), &known),
+                asked(Remediation::RolloutRestart, &known)
+            ),
+            (vec![], vec![LimitRule::LastReadyPod])
+        );
+        known
+            .labels
+            .insert(SCALE_TO_ZERO.to_owned(), "false".to_owned());
         assert_eq!(asked(scale(0), &known), [LimitRule::LastReadyPod]);
     }
 }

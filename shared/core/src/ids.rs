@@ -38,7 +38,8 @@ text_id! {
     DocumentId,
 }
 
-/// One service in one cluster. Written `cluster/namespace/name`, also in JSON (so it can be a map's key).
+/// One service in one cluster. Written `cluster/namespace/name`, also in JSON (so it can be a map's
+/// key).
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, JsonSchema)]
 #[schemars(with = "String")]
 #[serde(try_from = "String")]
@@ -52,13 +53,22 @@ pub struct ServiceId {
 impl ServiceId {
     #[must_use]
     pub fn new(cluster: impl Into<ClusterName>, namespace: &str, name: &str) -> Self {
-        Self { cluster: cluster.into(), namespace: namespace.to_owned(), name: name.to_owned() }
+        Self {
+            cluster: cluster.into(),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        }
     }
 
     /// Creates the id of a Kubernetes workload. The name of a Deployment is used as it is, other
     /// kinds are written as `Kind/name`.
     #[must_use]
-    pub fn of_workload(cluster: impl Into<ClusterName>, namespace: &str, kind: &str, name: &str) -> Self {
+    pub fn of_workload(
+        cluster: impl Into<ClusterName>,
+        namespace: &str,
+        kind: &str,
+        name: &str,
+    ) -> Self {
         match kind {
             "Deployment" => Self::new(cluster, namespace, name),
             _ => Self::new(cluster, namespace, &format!("{kind}/{name}")),
@@ -98,13 +108,17 @@ impl TryFrom<String> for ServiceId {
         let mut parts = text.splitn(3, '/');
         match (parts.next(), parts.next(), parts.next()) {
             (Some(cluster), Some(namespace), Some(name)) => Ok(Self::new(cluster, namespace, name)),
-            _ => Err(format!("`{text}` is not a service: expected cluster/namespace/name")),
+            _ => Err(format!(
+                "`{text}` is not a service: expected cluster/namespace/name"
+            )),
         }
     }
 }
 
 /// The agents. Each has its own phase, budget priority and remediation catalogue.
-#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum AgentKind {
     /// Repairs faults.
@@ -136,7 +150,9 @@ impl fmt::Display for AgentKind {
 }
 
 /// The identity of a caller, taken from its mutual-TLS certificate and never from a message.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Principal {
     /// A reasoning agent: may only propose and refresh.
@@ -178,7 +194,9 @@ impl Principal {
         let mut stem = String::with_capacity(name.len());
         for byte in name.replacen(':', "-", 1).bytes() {
             match byte {
-                b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' => stem.push(char::from(byte)),
+                b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' => {
+                    stem.push(char::from(byte))
+                }
                 _ => stem.push_str(&format!("_{byte:02x}")),
             }
         }
@@ -192,12 +210,23 @@ impl std::str::FromStr for Principal {
     /// Reads the output of `Display`, which is the common name in a Picket certificate.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let unknown = || {
-            format!("`{text}` names no principal (agent:sre, observer:CLUSTER, actuator:CLUSTER, human:NAME, node:N, dashboard, gateway)")
+            format!(
+                "`{text}` names no principal (agent:sre, observer:CLUSTER, actuator:CLUSTER, \
+                 human:NAME, node:N, dashboard, gateway)"
+            )
         };
         match text.split_once(':') {
-            Some(("agent", kind)) => AgentKind::ALL.into_iter().find(|k| k.as_str() == kind).map(Self::Agent).ok_or_else(unknown),
-            Some(("observer", cluster)) if !cluster.is_empty() => Ok(Self::Observer(cluster.into())),
-            Some(("actuator", cluster)) if !cluster.is_empty() => Ok(Self::Actuator(cluster.into())),
+            Some(("agent", kind)) => AgentKind::ALL
+                .into_iter()
+                .find(|k| k.as_str() == kind)
+                .map(Self::Agent)
+                .ok_or_else(unknown),
+            Some(("observer", cluster)) if !cluster.is_empty() => {
+                Ok(Self::Observer(cluster.into()))
+            }
+            Some(("actuator", cluster)) if !cluster.is_empty() => {
+                Ok(Self::Actuator(cluster.into()))
+            }
             Some(("human", name)) if !name.is_empty() => Ok(Self::Human(name.to_owned())),
             Some(("node", id)) => id.parse().map(Self::Node).map_err(|_| unknown()),
             None if text == "dashboard" => Ok(Self::Dashboard),
@@ -232,12 +261,22 @@ mod tests {
     fn file_stem_is_safe_and_unique() {
         assert_eq!(Principal::Agent(AgentKind::Sre).file_stem(), "agent-sre");
         assert_eq!(Principal::Human("../a".into()).file_stem(), "human-.._2fa");
-        assert_ne!(Principal::Human("a/b".into()).file_stem(), Principal::Human("a_2fb".into()).file_stem());
+        assert_ne!(
+            Principal::Human("a/b".into()).file_stem(),
+            Principal::Human("a_2fb".into()).file_stem()
+        );
     }
 
     #[test]
     fn workload_id_round_trips_with_kind() {
-        for (kind, text, said) in [("Deployment", "east/shop/db", None), ("StatefulSet", "east/shop/StatefulSet/db", Some("StatefulSet"))] {
+        for (kind, text, said) in [
+            ("Deployment", "east/shop/db", None),
+            (
+                "StatefulSet",
+                "east/shop/StatefulSet/db",
+                Some("StatefulSet"),
+            ),
+        ] {
             let id = ServiceId::of_workload("east", "shop", kind, "db");
             assert_eq!((id.to_string().as_str(), id.kind()), (text, said));
             assert_eq!(ServiceId::try_from(text.to_owned()), Ok(id));
@@ -250,6 +289,9 @@ mod tests {
         let map = std::collections::BTreeMap::from([(id.clone(), 1)]);
         let text = serde_json::to_string(&map).unwrap();
         assert_eq!(text, r#"{"east/shop/cart":1}"#);
-        assert_eq!(serde_json::from_str::<std::collections::BTreeMap<ServiceId, i32>>(&text).unwrap(), map);
+        assert_eq!(
+            serde_json::from_str::<std::collections::BTreeMap<ServiceId, i32>>(&text).unwrap(),
+            map
+        );
     }
 }

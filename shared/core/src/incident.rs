@@ -50,7 +50,12 @@ impl Incident {
     /// Returns the symptoms of one service, without duplicates.
     #[must_use]
     pub fn symptoms_of(&self, service: &ServiceId) -> Vec<Symptom> {
-        let mut found: Vec<_> = self.anomalies.iter().filter(|a| &a.service == service).map(|a| a.symptom).collect();
+        let mut found: Vec<_> = self
+            .anomalies
+            .iter()
+            .filter(|a| &a.service == service)
+            .map(|a| a.symptom)
+            .collect();
         found.sort_unstable();
         found.dedup();
         found

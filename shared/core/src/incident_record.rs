@@ -24,7 +24,8 @@ pub struct IncidentRecord {
     /// incident, and after its end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_person_since: Option<Timestamp>,
-    /// True if the problem already existed when Picket first read the cluster. Such an incident is listed but does not page.
+    /// True if the problem already existed when Picket first read the cluster. Such an incident is
+    /// listed but does not page.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_there_before: bool,
 }

@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// An invariant's number.
-#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[allow(missing_docs, reason = "`statement` describes each")]
 pub enum Invariant {
     I1,
@@ -44,7 +46,9 @@ impl Invariant {
     /// `I1` … `I13`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
-        ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I9", "I10", "I11", "I12", "I13"][self as usize]
+        [
+            "I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I9", "I10", "I11", "I12", "I13",
+        ][self as usize]
     }
 
     /// Returns the invariant as a sentence.
@@ -53,17 +57,35 @@ impl Invariant {
         match self {
             Self::I1 => "at most one live lease per scope",
             Self::I2 => "fencing tokens of a scope strictly increase",
-            Self::I3 => "no target accepts a mutation whose token is lower than one it has accepted",
-            Self::I4 => "reserved, disrupted by others and cost together stay within the fleet's budget",
+            Self::I3 => {
+                "no target accepts a mutation whose token is lower than one it has accepted"
+            }
+            Self::I4 => {
+                "reserved, disrupted by others and cost together stay within the fleet's budget"
+            }
             Self::I5 => "no two actions of one kind on one service within its cooldown",
             Self::I6 => "every ledger entry follows the table, and its effect happens at most once",
-            Self::I7 => "Observe changes nothing; Assist only what a person approved; Autonomous acts alone on severity 3-4 only",
-            Self::I8 => "the audit record of an act is durable before its claim, and the chain verifies",
-            Self::I9 => "a permit is claimed at most once, before expiry, under the current stop epoch, for exactly its action",
-            Self::I10 => "every applied action is graded; a regression of a reversible action is undone, any other pages",
+            Self::I7 => {
+                "Observe changes nothing; Assist only what a person approved; Autonomous acts \
+                 alone on severity 3-4 only"
+            }
+            Self::I8 => {
+                "the audit record of an act is durable before its claim, and the chain verifies"
+            }
+            Self::I9 => {
+                "a permit is claimed at most once, before expiry, under the current stop epoch, \
+                 for exactly its action"
+            }
+            Self::I10 => {
+                "every applied action is graded; a regression of a reversible action is undone, \
+                 any other pages"
+            }
             Self::I11 => "stale evidence or facts lead to no claim",
             Self::I12 => "no model's value is used unvalidated; an unknown cause means abstain",
-            Self::I13 => "without a person's approval no act leaves a workload without a ready pod, and none changes a protected one",
+            Self::I13 => {
+                "without a person's approval no act leaves a workload without a ready pod, and \
+                 none changes a protected one"
+            }
         }
     }
 }

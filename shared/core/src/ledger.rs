@@ -5,7 +5,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The state of a ledger entry.
-#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum EntryState {
     /// A limit is broken. Terminal.
@@ -68,21 +70,41 @@ impl EntryState {
     /// Returns true if no event leads out of this state.
     #[must_use]
     pub const fn is_terminal(self) -> bool {
-        matches!(self, Self::Denied | Self::Shadowed | Self::Settled | Self::Failed | Self::RolledBack | Self::Expired | Self::Cancelled)
+        matches!(
+            self,
+            Self::Denied
+                | Self::Shadowed
+                | Self::Settled
+                | Self::Failed
+                | Self::RolledBack
+                | Self::Expired
+                | Self::Cancelled
+        )
     }
 
     /// Returns true if the entry was claimed and its action is not resolved. Its scopes are not
     /// passed on [M12], and its cooldown holds [M11].
     #[must_use]
     pub const fn is_unresolved_claim(self) -> bool {
-        matches!(self, Self::Claimed | Self::Indeterminate | Self::UndoFailed | Self::Undoing)
+        matches!(
+            self,
+            Self::Claimed | Self::Indeterminate | Self::UndoFailed | Self::Undoing
+        )
     }
 
     /// Returns true if the entry reserves disruption budget in this state, whether or not its fence
     /// is confirmed.
     #[must_use]
     pub const fn holds_budget(self) -> bool {
-        matches!(self, Self::Permitted | Self::Claimed | Self::Observing | Self::Undoing | Self::Indeterminate | Self::UndoFailed)
+        matches!(
+            self,
+            Self::Permitted
+                | Self::Claimed
+                | Self::Observing
+                | Self::Undoing
+                | Self::Indeterminate
+                | Self::UndoFailed
+        )
     }
 }
 
@@ -188,7 +210,9 @@ pub const fn next(from: EntryState, event: LedgerEvent) -> Result<EntryState, Fo
         (S::Claimed, E::PartlyLanded) => S::Undoing,
         (S::Observing, E::Graded) => S::Settled,
         (S::Observing, E::GradedInconclusive) => S::Inconclusive,
-        (S::Observing | S::Inconclusive | S::Indeterminate | S::UndoFailed, E::BeginUndo) => S::Undoing,
+        (S::Observing | S::Inconclusive | S::Indeterminate | S::UndoFailed, E::BeginUndo) => {
+            S::Undoing
+        }
         (S::Undoing, E::ChildApplied) => S::RolledBack,
         (S::Undoing, E::ChildEndedOtherwise) => S::UndoFailed,
         (S::Indeterminate | S::UndoFailed, E::ResolveSettled) => S::Settled,
@@ -212,15 +236,24 @@ mod tests {
 
     #[test]
     fn non_terminal_states_have_a_transition() {
-        for from in EntryState::ALL.into_iter().filter(|s| !s.is_terminal() && *s != EntryState::Inconclusive) {
-            assert!(LedgerEvent::ALL.into_iter().any(|e| next(from, e).is_ok()), "{from:?}");
+        for from in EntryState::ALL
+            .into_iter()
+            .filter(|s| !s.is_terminal() && *s != EntryState::Inconclusive)
+        {
+            assert!(
+                LedgerEvent::ALL.into_iter().any(|e| next(from, e).is_ok()),
+                "{from:?}"
+            );
         }
     }
 
     #[test]
     fn only_a_permit_is_claimed() {
         for from in EntryState::ALL {
-            assert_eq!(next(from, LedgerEvent::Claim).is_ok(), from == EntryState::Permitted);
+            assert_eq!(
+                next(from, LedgerEvent::Claim).is_ok(),
+                from == EntryState::Permitted
+            );
         }
     }
 
@@ -228,7 +261,13 @@ mod tests {
     fn a_claim_never_goes_back_to_a_state_before_it() {
         for event in LedgerEvent::ALL {
             if let Ok(to) = next(EntryState::Claimed, event) {
-                assert!(matches!(to, EntryState::Observing | EntryState::Failed | EntryState::Indeterminate | EntryState::Undoing));
+                assert!(matches!(
+                    to,
+                    EntryState::Observing
+                        | EntryState::Failed
+                        | EntryState::Indeterminate
+                        | EntryState::Undoing
+                ));
             }
         }
     }

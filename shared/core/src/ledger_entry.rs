@@ -45,10 +45,12 @@ pub struct LedgerEntry {
     /// Epoch of the actuator that claimed it.
     pub actuator_epoch: Option<u64>,
     pub claim: Option<ClaimRequest>,
-    /// True if no write of the claim is in flight: its effect, its absence or its fence was confirmed.
+    /// True if no write of the claim is in flight: its effect, its absence or its fence was
+    /// confirmed.
     #[serde(default)]
     pub fenced: bool,
-    /// The input of the user's rules at the time of the proposal; `None` for undos and if no rules were evaluated.
+    /// The input of the user's rules at the time of the proposal; `None` for undos and if no rules
+    /// were evaluated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked: Option<Box<RuleQuestion>>,
     /// The actuator's report.
@@ -92,24 +94,44 @@ impl LedgerEntry {
         }
     }
 
-    /// Returns the reason why the entry ended without an effect, worded as the end of a sentence. Returns `None` for all other entries.
+    /// Returns the reason why the entry ended without an effect, worded as the end of a sentence.
+    /// Returns `None` for all other entries.
     #[must_use]
     pub fn why_not_done(&self) -> Option<String> {
-        // A cancelled entry may still contain the reasons for which it needed an approval. They do not explain the cancellation.
-        let says_why = |rule| self.state == EntryState::Denied || matches!(rule, LimitRule::NotPossible | LimitRule::NotNeeded);
-        let reasons: Vec<_> = self.violations.iter().filter(|v| says_why(v.rule)).map(|v| v.reason.as_str()).collect();
+        // A cancelled entry may still contain the reasons for which it needed an approval. They do
+        // not explain the cancellation.
+        let says_why = |rule| {
+            self.state == EntryState::Denied
+                || matches!(rule, LimitRule::NotPossible | LimitRule::NotNeeded)
+        };
+        let reasons: Vec<_> = self
+            .violations
+            .iter()
+            .filter(|v| says_why(v.rule))
+            .map(|v| v.reason.as_str())
+            .collect();
         let before = self.history.iter().rev().nth(1).map(|(_, state)| *state);
         let why = match (self.state, before) {
             (EntryState::Failed, _) => match &self.report {
                 Some(Report::NoEffect { why }) => why,
                 _ => return None,
             },
-            (EntryState::Denied | EntryState::Cancelled, _) if !reasons.is_empty() => return Some(reasons.join("; ")),
-            (EntryState::Cancelled, _) => "STOP, a change of phase or policy, or a more urgent action came first",
+            (EntryState::Denied | EntryState::Cancelled, _) if !reasons.is_empty() => {
+                return Some(reasons.join("; "));
+            }
+            (EntryState::Cancelled, _) => {
+                "STOP, a change of phase or policy, or a more urgent action came first"
+            }
             (EntryState::Expired, Some(EntryState::AwaitingApproval)) => "nobody answered in time",
-            (EntryState::Expired, Some(EntryState::Approved)) => "its agent did not confirm in time that it is still needed",
-            (EntryState::Expired, Some(EntryState::Queued)) => "another action held its namespace for too long",
-            (EntryState::Expired, Some(EntryState::Permitted)) => "the cluster's actuator did not begin in time (`picket doctor`)",
+            (EntryState::Expired, Some(EntryState::Approved)) => {
+                "its agent did not confirm in time that it is still needed"
+            }
+            (EntryState::Expired, Some(EntryState::Queued)) => {
+                "another action held its namespace for too long"
+            }
+            (EntryState::Expired, Some(EntryState::Permitted)) => {
+                "the cluster's actuator did not begin in time (`picket doctor`)"
+            }
             _ => return None,
         };
         Some(why.to_owned())

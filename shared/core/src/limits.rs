@@ -10,7 +10,19 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// How far a failure of the changed service may spread.
-#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(
+    Copy,
+    Clone,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    schemars::JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum BlastRadius {
     /// Only the service itself.
@@ -27,9 +39,11 @@ pub enum BlastRadius {
 /// The limits in force.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LimitRules {
-    /// Share of the fleet's ready pods, and of its services, that may be disrupted at once, 0..=0.25.
+    /// Share of the fleet's ready pods, and of its services, that may be disrupted at once,
+    /// 0..=0.25.
     pub max_fleet_restart_ratio: f64,
-    /// Minimum time from the resolution of an action to the next one of the same kind on that service.
+    /// Minimum time from the resolution of an action to the next one of the same kind on that
+    /// service.
     pub cooldown_ms: i64,
     pub blast_radius: BlastRadius,
     /// Minimum confidence for a proposal, 0..1.
@@ -45,10 +59,12 @@ pub struct LimitRules {
     /// Maximum number of claims per cluster and hour, 1..=1024.
     #[serde(default = "max_actions_per_hour")]
     pub max_actions_per_hour: u32,
-    /// Number of bad outcomes (regression, unknown result, failed undo) within an hour that opens a cluster's circuit breaker, 1..=1024. It blocks actions until an operator resets it.
+    /// Number of bad outcomes (regression, unknown result, failed undo) within an hour that opens a
+    /// cluster's circuit breaker, 1..=1024. It blocks actions until an operator resets it.
     #[serde(default = "breaker_failures")]
     pub breaker_failures: u32,
-    /// How long a cluster must be observed without interruption before the first action; 0 disables the wait.
+    /// How long a cluster must be observed without interruption before the first action; 0 disables
+    /// the wait.
     #[serde(default)]
     pub warmup_ms: i64,
 }
@@ -139,7 +155,8 @@ pub enum LimitRule {
     Restoring,
     /// A former leader proposed the command. It had no effect; retry the same request.
     Deposed,
-    /// An operator has denied this kind of action on this workload for this incident. The denial applies to all agents.
+    /// An operator has denied this kind of action on this workload for this incident. The denial
+    /// applies to all agents.
     DeniedBefore,
     /// The workload is changed only with a person's approval.
     Guarded,
@@ -184,7 +201,11 @@ pub struct Violation {
 impl Violation {
     #[must_use]
     pub fn new(rule: LimitRule, invariant: Option<Invariant>, reason: impl Into<String>) -> Self {
-        Self { rule, invariant, reason: reason.into() }
+        Self {
+            rule,
+            invariant,
+            reason: reason.into(),
+        }
     }
 
     /// Appends to the reason the key of the policy setting that defines the limit.
@@ -200,7 +221,8 @@ impl Violation {
 /// How to count the pods that a rollout makes unavailable.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum RolloutCost {
-    /// A quarter of the pods, regardless of the update strategy. The coordinator uses this until all of its nodes support `Strategy`.
+    /// A quarter of the pods, regardless of the update strategy. The coordinator uses this until
+    /// all of its nodes support `Strategy`.
     Quarter,
     /// The number of pods that the workload's update strategy takes down.
     Strategy,
@@ -208,24 +230,31 @@ pub enum RolloutCost {
 
 /// Returns the number of pods that an action reserves of the disruption budget.
 ///
-/// A rollout reserves at least one pod, even if its strategy waits for a new pod before it removes an old one, because the new pods may be
-/// worse.
+/// A rollout reserves at least one pod, even if its strategy waits for a new pod before it removes
+/// an old one, because the new pods may be worse.
 #[must_use]
 pub fn cost_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> u32 {
     let taken = unavailable_pods(counted, action, facts);
-    if replaces_pods(action) { taken.max(1) } else { taken }
+    if replaces_pods(action) {
+        taken.max(1)
+    } else {
+        taken
+    }
 }
 
-/// Returns the number of pods that an action makes unavailable at the same time. For a rollout with an unknown strategy, this is a quarter
-/// of the pods, rounded up.
+/// Returns the number of pods that an action makes unavailable at the same time. For a rollout with
+/// an unknown strategy, this is a quarter of the pods, rounded up.
 fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> u32 {
     match &action.remediation {
         _ if replaces_pods(action) => match facts.kept_ready {
             // A rollout cannot make a pod unavailable that is not ready.
-            Some(kept) if counted == RolloutCost::Strategy => facts.desired.saturating_sub(kept).min(facts.ready),
+            Some(kept) if counted == RolloutCost::Strategy => {
+                facts.desired.saturating_sub(kept).min(facts.ready)
+            }
             _ => facts.desired.max(facts.total).div_ceil(4).max(1),
         },
-        Remediation::Scale { replicas, .. } | Remediation::SetReplicaBounds { max: replicas, .. } => {
+        Remediation::Scale { replicas, .. }
+        | Remediation::SetReplicaBounds { max: replicas, .. } => {
             facts.total.max(facts.desired).saturating_sub(*replicas)
         }
         Remediation::Quarantine => facts.total,
@@ -236,17 +265,21 @@ fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts)
 const fn replaces_pods(action: &Action) -> bool {
     matches!(
         action.remediation,
-        Remediation::RolloutRestart | Remediation::Rollback { .. } | Remediation::SetMemoryLimit { .. } | Remediation::SetResources { .. }
+        Remediation::RolloutRestart
+            | Remediation::Rollback { .. }
+            | Remediation::SetMemoryLimit { .. }
+            | Remediation::SetResources { .. }
     )
 }
 
-/// Returns true if callers of the service notice nothing: either as many pods stay ready as the workload's update strategy always keeps, or
-/// no pod was ready before.
+/// Returns true if callers of the service notice nothing: either as many pods stay ready as the
+/// workload's update strategy always keeps, or no pod was ready before.
 fn spares_callers(action: &Action, facts: &ServiceFacts) -> bool {
     let kept = facts.kept_ready.filter(|kept| *kept > 0);
     match &action.remediation {
         _ if replaces_pods(action) => kept.is_some() || facts.ready == 0,
-        Remediation::Scale { replicas, .. } | Remediation::SetReplicaBounds { min: replicas, .. } => {
+        Remediation::Scale { replicas, .. }
+        | Remediation::SetReplicaBounds { min: replicas, .. } => {
             kept.is_some_and(|kept| *replicas >= kept)
         }
         _ => false,
@@ -277,7 +310,13 @@ pub fn budget_pods(ratio: f64, fleet: u32) -> u32 {
 
 /// I4: checks that the action fits into the disruption budget of its cluster.
 #[must_use]
-pub fn check_budget(rules: &LimitRules, facts: &ClusterFacts, action: &Action, cost: u32, reserved: &Reserved) -> Vec<Violation> {
+pub fn check_budget(
+    rules: &LimitRules,
+    facts: &ClusterFacts,
+    action: &Action,
+    cost: u32,
+    reserved: &Reserved,
+) -> Vec<Violation> {
     let mut broken = Vec::new();
     if cost == 0 {
         return broken;
@@ -287,20 +326,36 @@ pub fn check_budget(rules: &LimitRules, facts: &ClusterFacts, action: &Action, c
     let others = facts.disrupted_by_others();
     let sum = reserved.pods.saturating_add(others).saturating_add(cost);
     if sum > budget {
-        let small = if budget < cost { "; the fleet is too small for this act: a person must do it" } else { "" };
+        let small = if budget < cost {
+            "; the fleet is too small for this act: a person must do it"
+        } else {
+            ""
+        };
         broken.push(Violation::new(
             LimitRule::FleetBudget,
             Some(Invariant::I4),
-            format!("{} reserved + {others} disrupted by others + {cost} for this act = {sum} pods, the budget is {budget} of {fleet} ready pods{small}", reserved.pods),
+            format!(
+                "{} reserved + {others} disrupted by others + {cost} for this act = {sum} pods, \
+                 the budget is {budget} of {fleet} ready pods{small}",
+                reserved.pods
+            ),
         ));
     }
-    let allowed = budget_pods(rules.max_fleet_restart_ratio, facts.services.len() as u32).max(1) as usize;
-    let already = reserved.services.iter().filter(|s| **s != action.service).count();
+    let allowed =
+        budget_pods(rules.max_fleet_restart_ratio, facts.services.len() as u32).max(1) as usize;
+    let already = reserved
+        .services
+        .iter()
+        .filter(|s| **s != action.service)
+        .count();
     if already + 1 > allowed {
         broken.push(Violation::new(
             LimitRule::ServiceShare,
             Some(Invariant::I4),
-            format!("{already} services are being disrupted already, {allowed} of {} may be", facts.services.len()),
+            format!(
+                "{already} services are being disrupted already, {allowed} of {} may be",
+                facts.services.len()
+            ),
         ));
     }
     broken
@@ -309,7 +364,12 @@ pub fn check_budget(rules: &LimitRules, facts: &ClusterFacts, action: &Action, c
 /// I5: checks the cooldown of this kind of action on this service. `until` is its end; `None` if
 /// there is no cooldown.
 #[must_use]
-pub fn check_cooldown(kind: RemediationKind, service: &ServiceId, until: Option<Timestamp>, now: Timestamp) -> Option<Violation> {
+pub fn check_cooldown(
+    kind: RemediationKind,
+    service: &ServiceId,
+    until: Option<Timestamp>,
+    now: Timestamp,
+) -> Option<Violation> {
     let until = until.filter(|until| *until > now)?;
     let left_s = until.since_ms(now) / 1000;
     let reason = if until.0 == i64::MAX {
@@ -317,7 +377,11 @@ pub fn check_cooldown(kind: RemediationKind, service: &ServiceId, until: Option<
     } else {
         format!("{kind} on {service} is in its cooldown for {left_s} s more")
     };
-    Some(Violation::new(LimitRule::Cooldown, Some(Invariant::I5), reason))
+    Some(Violation::new(
+        LimitRule::Cooldown,
+        Some(Invariant::I5),
+        reason,
+    ))
 }
 
 /// Maximum factor by which one action can increase the number of replicas. From zero, it can reach
@@ -327,43 +391,78 @@ pub const SCALE_FACTOR_MAX: u32 = 4;
 /// Checks the target: whether it is known, whether Picket may change it, how far a failure would
 /// reach, and the bounds on its replicas.
 #[must_use]
-pub fn check_target(rules: &LimitRules, facts: &ClusterFacts, action: &Action, counted: RolloutCost) -> Vec<Violation> {
+pub fn check_target(
+    rules: &LimitRules,
+    facts: &ClusterFacts,
+    action: &Action,
+    counted: RolloutCost,
+) -> Vec<Violation> {
     let service = &action.service;
     let Some(known) = facts.services.get(service) else {
-        return vec![Violation::new(LimitRule::UnknownService, None, format!("the observer of {} does not know {service}", facts.cluster))];
+        return vec![Violation::new(
+            LimitRule::UnknownService,
+            None,
+            format!("the observer of {} does not know {service}", facts.cluster),
+        )];
     };
     let mut broken = Vec::new();
     let disrupts = cost_pods(counted, action, known) > 0;
     if known.protected {
-        broken.push(Violation::new(LimitRule::Protected, None, format!("{service} is labelled picket.dev/managed=false")));
+        broken.push(Violation::new(
+            LimitRule::Protected,
+            None,
+            format!("{service} is labelled picket.dev/managed=false"),
+        ));
     }
     if known.foreign_rollout && action.kind() != RemediationKind::Rollback && disrupts {
-        broken.push(Violation::new(LimitRule::ForeignRollout, None, format!("somebody else's rollout of {service} is in progress")));
+        broken.push(Violation::new(
+            LimitRule::ForeignRollout,
+            None,
+            format!("somebody else's rollout of {service} is in progress"),
+        ));
     }
-    let is_noticed = disrupts && !(counted == RolloutCost::Strategy && spares_callers(action, known));
-    if let Some(reason) = blast_radius_violation(rules.blast_radius, service, known).filter(|_| is_noticed) {
+    let is_noticed =
+        disrupts && !(counted == RolloutCost::Strategy && spares_callers(action, known));
+    if let Some(reason) =
+        blast_radius_violation(rules.blast_radius, service, known).filter(|_| is_noticed)
+    {
         broken.push(Violation::new(LimitRule::BlastRadius, None, reason));
     }
     let cost = unavailable_pods(counted, action, known);
     // A quarantine takes the pods out of service on purpose. A PodDisruptionBudget is meant for
     // maintenance and does not apply.
     let asks_budget = action.kind() != RemediationKind::Quarantine;
-    if let Some(allowed) = known.disruptions_allowed.filter(|allowed| asks_budget && cost > *allowed) {
-        let why = format!("a PodDisruptionBudget lets {allowed} pods of {service} go, the act takes {cost}");
+    if let Some(allowed) = known
+        .disruptions_allowed
+        .filter(|allowed| asks_budget && cost > *allowed)
+    {
+        let why = format!(
+            "a PodDisruptionBudget lets {allowed} pods of {service} go, the act takes {cost}"
+        );
         broken.push(Violation::new(LimitRule::DisruptionBudget, None, why));
     }
-    let most = known.desired.max(known.total).max(1).saturating_mul(SCALE_FACTOR_MAX);
-    if let Remediation::Scale { replicas, .. } | Remediation::SetReplicaBounds { max: replicas, .. } = action.remediation
+    let most = known
+        .desired
+        .max(known.total)
+        .max(1)
+        .saturating_mul(SCALE_FACTOR_MAX);
+    if let Remediation::Scale { replicas, .. } | Remediation::SetReplicaBounds { max: replicas, .. } =
+        action.remediation
         && replicas > most
     {
-        let why = format!("{service} has {} replicas; one act leads to {most} at the most, not to {replicas}", known.desired);
+        let why = format!(
+            "{service} has {} replicas; one act leads to {most} at the most, not to {replicas}",
+            known.desired
+        );
         broken.push(Violation::new(LimitRule::ReplicaCeiling, None, why));
     }
     if let Remediation::SetReplicaBounds { min, max, .. } = action.remediation
         && !(1..=max).contains(&min)
     {
-        let why =
-            format!("an autoscaler of {service} cannot choose between {min} and {max} replicas: 1 is the fewest, and the most is no less");
+        let why = format!(
+            "an autoscaler of {service} cannot choose between {min} and {max} replicas: 1 is the \
+             fewest, and the most is no less"
+        );
         broken.push(Violation::new(LimitRule::ReplicaFloor, None, why));
     }
     if let Remediation::Scale { replicas: 0, .. } = action.remediation
@@ -372,52 +471,93 @@ pub fn check_target(rules: &LimitRules, facts: &ClusterFacts, action: &Action, c
         broken.push(Violation::new(
             LimitRule::ReplicaFloor,
             None,
-            format!("{service} has {} dependants and may not go to zero", known.dependants.len()),
+            format!(
+                "{service} has {} dependants and may not go to zero",
+                known.dependants.len()
+            ),
         ));
     }
     broken
 }
 
-fn blast_radius_violation(limit: BlastRadius, service: &ServiceId, facts: &ServiceFacts) -> Option<String> {
+fn blast_radius_violation(
+    limit: BlastRadius,
+    service: &ServiceId,
+    facts: &ServiceFacts,
+) -> Option<String> {
     let outside: Vec<_> = match limit {
         BlastRadius::Cluster => return None,
         BlastRadius::Service => facts.dependants.iter().map(ToString::to_string).collect(),
-        BlastRadius::ServiceNamespace | BlastRadius::Namespace => {
-            facts.namespaces_touched.iter().filter(|n| **n != service.namespace).cloned().collect()
-        }
+        BlastRadius::ServiceNamespace | BlastRadius::Namespace => facts
+            .namespaces_touched
+            .iter()
+            .filter(|n| **n != service.namespace)
+            .cloned()
+            .collect(),
     };
-    (!outside.is_empty()).then(|| format!("a failure of {service} would reach {}", outside.join(", ")))
+    (!outside.is_empty())
+        .then(|| format!("a failure of {service} would reach {}", outside.join(", ")))
 }
 
 /// Checks the confidence. Actions that cannot be undone need a higher one. A value that is not
 /// between 0 and 1 is malformed.
 #[must_use]
-pub fn check_confidence(rules: &LimitRules, kind: RemediationKind, confidence: f64) -> Option<Violation> {
+pub fn check_confidence(
+    rules: &LimitRules,
+    kind: RemediationKind,
+    confidence: f64,
+) -> Option<Violation> {
     if !confidence.is_finite() || !(0.0..=1.0).contains(&confidence) {
-        return Some(Violation::new(LimitRule::Malformed, None, format!("confidence {confidence} is not a number between 0 and 1")));
+        return Some(Violation::new(
+            LimitRule::Malformed,
+            None,
+            format!("confidence {confidence} is not a number between 0 and 1"),
+        ));
     }
-    let needed = if kind.reversibility() == Reversibility::None { rules.min_confidence_irreversible } else { rules.min_confidence };
-    (confidence < needed)
-        .then(|| Violation::new(LimitRule::Confidence, None, format!("confidence {confidence:.2} is below {needed:.2}, asked for {kind}")))
+    let needed = if kind.reversibility() == Reversibility::None {
+        rules.min_confidence_irreversible
+    } else {
+        rules.min_confidence
+    };
+    (confidence < needed).then(|| {
+        Violation::new(
+            LimitRule::Confidence,
+            None,
+            format!("confidence {confidence:.2} is below {needed:.2}, asked for {kind}"),
+        )
+    })
 }
 
 /// I11: checks the age of the evidence and of the facts, in coordinator time.
 #[must_use]
-pub fn check_age(rules: &LimitRules, evidence_echo: Timestamp, facts_echo: Timestamp, now: Timestamp) -> Vec<Violation> {
+pub fn check_age(
+    rules: &LimitRules,
+    evidence_echo: Timestamp,
+    facts_echo: Timestamp,
+    now: Timestamp,
+) -> Vec<Violation> {
     let mut broken = Vec::new();
     let (evidence_age, facts_age) = (now.since_ms(evidence_echo), now.since_ms(facts_echo));
     if evidence_age > rules.evidence_ttl_ms || evidence_age < 0 {
         broken.push(Violation::new(
             LimitRule::StaleEvidence,
             Some(Invariant::I11),
-            format!("the evidence is {} s old, {} s are allowed", evidence_age / 1000, rules.evidence_ttl_ms / 1000),
+            format!(
+                "the evidence is {} s old, {} s are allowed",
+                evidence_age / 1000,
+                rules.evidence_ttl_ms / 1000
+            ),
         ));
     }
     if facts_age > rules.facts_ttl_ms || facts_age < 0 {
         broken.push(Violation::new(
             LimitRule::StaleFacts,
             Some(Invariant::I11),
-            format!("the observer's facts are {:.1} s old, {} s are allowed", facts_age as f64 / 1000.0, rules.facts_ttl_ms / 1000),
+            format!(
+                "the observer's facts are {:.1} s old, {} s are allowed",
+                facts_age as f64 / 1000.0,
+                rules.facts_ttl_ms / 1000
+            ),
         ));
     }
     broken
@@ -429,23 +569,52 @@ mod tests {
     use std::collections::BTreeMap;
 
     fn cluster(services: usize, pods: u32) -> ClusterFacts {
-        let one = ServiceFacts { ready: pods, total: pods, desired: pods, tier: 2, ..ServiceFacts::default() };
-        let services: BTreeMap<_, _> = (0..services).map(|i| (ServiceId::new("c", "n", &format!("s{i}")), one.clone())).collect();
-        ClusterFacts { cluster: "c".into(), services, ..ClusterFacts::default() }
+        let one = ServiceFacts {
+            ready: pods,
+            total: pods,
+            desired: pods,
+            tier: 2,
+            ..ServiceFacts::default()
+        };
+        let services: BTreeMap<_, _> = (0..services)
+            .map(|i| (ServiceId::new("c", "n", &format!("s{i}")), one.clone()))
+            .collect();
+        ClusterFacts {
+            cluster: "c".into(),
+            services,
+            ..ClusterFacts::default()
+        }
     }
 
     fn restart(name: &str) -> Action {
-        Action { service: ServiceId::new("c", "n", name), remediation: Remediation::RolloutRestart }
+        Action {
+            service: ServiceId::new("c", "n", name),
+            remediation: Remediation::RolloutRestart,
+        }
     }
 
     #[test]
     fn limits_scale_up_factor() {
         let facts = cluster(20, 3);
         let scaled = |replicas| {
-            let action = Action { service: ServiceId::new("c", "n", "s0"), remediation: Remediation::Scale { replicas, from: 3 } };
-            check_target(&LimitRules::default(), &facts, &action, RolloutCost::Strategy).into_iter().map(|v| v.rule).collect::<Vec<_>>()
+            let action = Action {
+                service: ServiceId::new("c", "n", "s0"),
+                remediation: Remediation::Scale { replicas, from: 3 },
+            };
+            check_target(
+                &LimitRules::default(),
+                &facts,
+                &action,
+                RolloutCost::Strategy,
+            )
+            .into_iter()
+            .map(|v| v.rule)
+            .collect::<Vec<_>>()
         };
-        assert_eq!((scaled(12), scaled(13)), (vec![], vec![LimitRule::ReplicaCeiling]));
+        assert_eq!(
+            (scaled(12), scaled(13)),
+            (vec![], vec![LimitRule::ReplicaCeiling])
+        );
         assert_eq!(scaled(u32::MAX), [LimitRule::ReplicaCeiling]);
     }
 
@@ -464,33 +633,81 @@ mod tests {
         let rules = LimitRules::default();
         let mut facts = cluster(20, 3); // 60 pods: budget 6, services 2
         let action = restart("s0");
-        let cost = cost_pods(RolloutCost::Strategy, &action, &facts.services[&action.service]);
+        let cost = cost_pods(
+            RolloutCost::Strategy,
+            &action,
+            &facts.services[&action.service],
+        );
         assert_eq!(cost, 1);
-        assert!(check_budget(&rules, &facts, &action, cost, &Reserved { pods: 5, ..Reserved::default() }).is_empty());
-        facts.services.values_mut().next().unwrap().disrupted_by_others = 1;
-        let broken = check_budget(&rules, &facts, &action, cost, &Reserved { pods: 5, ..Reserved::default() });
+        assert!(
+            check_budget(
+                &rules,
+                &facts,
+                &action,
+                cost,
+                &Reserved {
+                    pods: 5,
+                    ..Reserved::default()
+                }
+            )
+            .is_empty()
+        );
+        facts
+            .services
+            .values_mut()
+            .next()
+            .unwrap()
+            .disrupted_by_others = 1;
+        let broken = check_budget(
+            &rules,
+            &facts,
+            &action,
+            cost,
+            &Reserved {
+                pods: 5,
+                ..Reserved::default()
+            },
+        );
         assert_eq!(broken[0].invariant, Some(Invariant::I4));
     }
 
     #[test]
     fn a_fleet_too_small_for_one_unit_escalates() {
         let facts = cluster(3, 1);
-        let broken = check_budget(&LimitRules::default(), &facts, &restart("s0"), 1, &Reserved::default());
+        let broken = check_budget(
+            &LimitRules::default(),
+            &facts,
+            &restart("s0"),
+            1,
+            &Reserved::default(),
+        );
         assert!(broken[0].reason.contains("a person must do it"));
     }
 
     #[test]
     fn services_are_bounded_too() {
         let facts = cluster(20, 10);
-        let busy = Reserved { services: vec![ServiceId::new("c", "n", "s1"), ServiceId::new("c", "n", "s2")], ..Reserved::default() };
-        assert_eq!(check_budget(&LimitRules::default(), &facts, &restart("s0"), 1, &busy)[0].rule, LimitRule::ServiceShare);
+        let busy = Reserved {
+            services: vec![
+                ServiceId::new("c", "n", "s1"),
+                ServiceId::new("c", "n", "s2"),
+            ],
+            ..Reserved::default()
+        };
+        assert_eq!(
+            check_budget(&LimitRules::default(), &facts, &restart("s0"), 1, &busy)[0].rule,
+            LimitRule::ServiceShare
+        );
         assert!(
             check_budget(
                 &LimitRules::default(),
                 &facts,
                 &restart("s1"),
                 1,
-                &Reserved { services: vec![ServiceId::new("c", "n", "s1")], ..Reserved::default() }
+                &Reserved {
+                    services: vec![ServiceId::new("c", "n", "s1")],
+                    ..Reserved::default()
+                }
             )
             .is_empty()
         );
@@ -505,9 +722,15 @@ mod tests {
         let one = facts.services.get_mut(&action.service).unwrap();
         one.protected = true;
         one.namespaces_touched = vec!["n".into(), "payments".into()];
-        let rules_broken: Vec<_> = check_target(&rules, &facts, &action, RolloutCost::Strategy).into_iter().map(|v| v.rule).collect();
+        let rules_broken: Vec<_> = check_target(&rules, &facts, &action, RolloutCost::Strategy)
+            .into_iter()
+            .map(|v| v.rule)
+            .collect();
         assert_eq!(rules_broken, [LimitRule::Protected, LimitRule::BlastRadius]);
-        assert_eq!(check_target(&rules, &facts, &restart("nobody"), RolloutCost::Strategy)[0].rule, LimitRule::UnknownService);
+        assert_eq!(
+            check_target(&rules, &facts, &restart("nobody"), RolloutCost::Strategy)[0].rule,
+            LimitRule::UnknownService
+        );
     }
 
     #[test]
@@ -515,42 +738,97 @@ mod tests {
         let rules = LimitRules::default();
         let mut facts = cluster(20, 8);
         let action = restart("s0");
-        for (allowed, broken) in [(None, false), (Some(2), false), (Some(1), true), (Some(0), true)] {
-            facts.services.get_mut(&action.service).unwrap().disruptions_allowed = allowed;
-            let said: Vec<_> = check_target(&rules, &facts, &action, RolloutCost::Strategy).into_iter().map(|v| v.rule).collect();
-            assert_eq!(said.contains(&LimitRule::DisruptionBudget), broken, "{allowed:?}");
+        for (allowed, broken) in [
+            (None, false),
+            (Some(2), false),
+            (Some(1), true),
+            (Some(0), true),
+        ] {
+            facts
+                .services
+                .get_mut(&action.service)
+                .unwrap()
+                .disruptions_allowed = allowed;
+            let said: Vec<_> = check_target(&rules, &facts, &action, RolloutCost::Strategy)
+                .into_iter()
+                .map(|v| v.rule)
+                .collect();
+            assert_eq!(
+                said.contains(&LimitRule::DisruptionBudget),
+                broken,
+                "{allowed:?}"
+            );
         }
-        let raise = Remediation::ExpandVolume { claim: "data".into(), size_bytes: 1 };
+        let raise = Remediation::ExpandVolume {
+            claim: "data".into(),
+            size_bytes: 1,
+        };
         for remediation in [raise, Remediation::Quarantine] {
-            let free = Action { remediation, ..action.clone() };
-            assert!(check_target(&rules, &facts, &free, RolloutCost::Strategy).is_empty(), "{free:?} asks no budget");
+            let free = Action {
+                remediation,
+                ..action.clone()
+            };
+            assert!(
+                check_target(&rules, &facts, &free, RolloutCost::Strategy).is_empty(),
+                "{free:?} asks no budget"
+            );
         }
     }
 
     #[test]
     fn a_rollout_costs_what_its_strategy_takes_down() {
         let restart = restart("s0");
-        let scale = |replicas| Action { remediation: Remediation::Scale { replicas, from: 8 }, ..restart.clone() };
-        for (ready, kept_ready, by_strategy) in
-            [(8, Some(6), 2), (8, Some(8), 1), (8, Some(0), 8), (3, Some(0), 3), (0, Some(0), 1), (8, None, 2)]
-        {
-            let known = ServiceFacts { ready, total: 8, desired: 8, kept_ready, ..ServiceFacts::default() };
+        let scale = |replicas| Action {
+            remediation: Remediation::Scale { replicas, from: 8 },
+            ..restart.clone()
+        };
+        for (ready, kept_ready, by_strategy) in [
+            (8, Some(6), 2),
+            (8, Some(8), 1),
+            (8, Some(0), 8),
+            (3, Some(0), 3),
+            (0, Some(0), 1),
+            (8, None, 2),
+        ] {
+            let known = ServiceFacts {
+                ready,
+                total: 8,
+                desired: 8,
+                kept_ready,
+                ..ServiceFacts::default()
+            };
             let cost = |counted, action: &Action| cost_pods(counted, action, &known);
-            assert_eq!(cost(RolloutCost::Strategy, &restart), by_strategy, "{ready} ready, {kept_ready:?} kept");
+            assert_eq!(
+                cost(RolloutCost::Strategy, &restart),
+                by_strategy,
+                "{ready} ready, {kept_ready:?} kept"
+            );
             assert_eq!(cost(RolloutCost::Quarter, &restart), 2);
-            assert_eq!((cost(RolloutCost::Strategy, &scale(5)), cost(RolloutCost::Quarter, &scale(5))), (3, 3));
+            assert_eq!(
+                (
+                    cost(RolloutCost::Strategy, &scale(5)),
+                    cost(RolloutCost::Quarter, &scale(5))
+                ),
+                (3, 3)
+            );
         }
     }
 
     #[test]
     fn an_action_that_keeps_enough_pods_ready_touches_no_caller() {
-        let act = |remediation| Action { remediation, ..restart("s0") };
+        let act = |remediation| Action {
+            remediation,
+            ..restart("s0")
+        };
         let scale = |replicas| act(Remediation::Scale { replicas, from: 8 });
         let reaches = |ready, kept_ready, action: &Action, counted| {
             let mut facts = cluster(20, 8);
             let one = facts.services.get_mut(&action.service).unwrap();
-            (one.ready, one.kept_ready, one.namespaces_touched) = (ready, kept_ready, vec!["n".into(), "payments".into()]);
-            check_target(&LimitRules::default(), &facts, action, counted).iter().any(|v| v.rule == LimitRule::BlastRadius)
+            (one.ready, one.kept_ready, one.namespaces_touched) =
+                (ready, kept_ready, vec!["n".into(), "payments".into()]);
+            check_target(&LimitRules::default(), &facts, action, counted)
+                .iter()
+                .any(|v| v.rule == LimitRule::BlastRadius)
         };
         for (ready, kept, action, is_refused) in [
             (8, Some(6), restart("s0"), false),
@@ -562,15 +840,30 @@ mod tests {
             (8, Some(0), scale(7), true),
             (8, Some(6), act(Remediation::Quarantine), true),
         ] {
-            assert_eq!(reaches(ready, kept, &action, RolloutCost::Strategy), is_refused, "{ready} ready, {kept:?} kept: {action:?}");
-            assert!(reaches(ready, kept, &action, RolloutCost::Quarter), "nodes of older releases decide so: {action:?}");
+            assert_eq!(
+                reaches(ready, kept, &action, RolloutCost::Strategy),
+                is_refused,
+                "{ready} ready, {kept:?} kept: {action:?}"
+            );
+            assert!(
+                reaches(ready, kept, &action, RolloutCost::Quarter),
+                "nodes of older releases decide so: {action:?}"
+            );
         }
     }
 
     #[test]
     fn a_refusal_names_the_setting() {
-        let broken = Violation::new(LimitRule::BlastRadius, None, "a failure of n/s0 would reach payments").with_setting_name();
-        assert_eq!(broken.reason, "a failure of n/s0 would reach payments (policy: `limits.blast_radius`)");
+        let broken = Violation::new(
+            LimitRule::BlastRadius,
+            None,
+            "a failure of n/s0 would reach payments",
+        )
+        .with_setting_name();
+        assert_eq!(
+            broken.reason,
+            "a failure of n/s0 would reach payments (policy: `limits.blast_radius`)"
+        );
         let other = Violation::new(LimitRule::Protected, None, "labelled");
         assert_eq!(other.clone().with_setting_name(), other);
     }
@@ -580,8 +873,14 @@ mod tests {
         let rules = LimitRules::default();
         let now = Timestamp(1_000_000);
         assert!(check_age(&rules, now, now, now).is_empty());
-        assert_eq!(check_age(&rules, now.plus_ms(1), now, now)[0].rule, LimitRule::StaleEvidence);
-        assert_eq!(check_age(&rules, now, now.plus_ms(-10_001), now)[0].rule, LimitRule::StaleFacts);
+        assert_eq!(
+            check_age(&rules, now.plus_ms(1), now, now)[0].rule,
+            LimitRule::StaleEvidence
+        );
+        assert_eq!(
+            check_age(&rules, now, now.plus_ms(-10_001), now)[0].rule,
+            LimitRule::StaleFacts
+        );
     }
 
     #[test]
@@ -589,6 +888,11 @@ mod tests {
         let rules = LimitRules::default();
         assert!(check_confidence(&rules, RemediationKind::Scale, 0.86).is_none());
         assert!(check_confidence(&rules, RemediationKind::RolloutRestart, 0.86).is_some());
-        assert_eq!(check_confidence(&rules, RemediationKind::Scale, f64::NAN).unwrap().rule, LimitRule::Malformed);
+        assert_eq!(
+            check_confidence(&rules, RemediationKind::Scale, f64::NAN)
+                .unwrap()
+                .rule,
+            LimitRule::Malformed
+        );
     }
 }

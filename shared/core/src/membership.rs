@@ -21,7 +21,8 @@ pub enum MemberChange {
     Promote { id: u64 },
     /// Removes a node permanently.
     Remove { id: u64 },
-    /// Replaces a voter with a learner that has caught up. This is one change, so the number of voters never drops.
+    /// Replaces a voter with a learner that has caught up. This is one change, so the number of
+    /// voters never drops.
     Replace {
         /// The voter to remove.
         old: u64,
@@ -97,7 +98,8 @@ pub struct MembersView {
     pub leader: Option<u64>,
     /// Members, by id.
     pub members: Vec<MemberView>,
-    /// A change of voters has begun and is not complete: both the old and the new majority are needed. The next change completes it.
+    /// A change of voters has begun and is not complete: both the old and the new majority are
+    /// needed. The next change completes it.
     pub is_joint: bool,
     /// Ids of former members. They are never reused.
     pub removed: Vec<u64>,

@@ -186,14 +186,33 @@ mod tests {
             Stance::Pending,
             Stance::Agrees,
             Stance::Unknown,
-            Stance::Disagrees { cause: Cause::MemoryLeak, service },
-            Stance::Unusable { why: Unusable::Malformed { why: "no JSON".into() } },
-            Stance::Unusable { why: Unusable::TimedOut },
+            Stance::Disagrees {
+                cause: Cause::MemoryLeak,
+                service,
+            },
+            Stance::Unusable {
+                why: Unusable::Malformed {
+                    why: "no JSON".into(),
+                },
+            },
+            Stance::Unusable {
+                why: Unusable::TimedOut,
+            },
         ];
         for stance in stances {
-            let opinion = Opinion { model: "m".into(), stance, citations: vec!["e1".into()], tokens: 3, cost_usd: 0.25 };
+            let opinion = Opinion {
+                model: "m".into(),
+                stance,
+                citations: vec!["e1".into()],
+                tokens: 3,
+                cost_usd: 0.25,
+            };
             let text = serde_json::to_string(&opinion).unwrap();
-            assert_eq!(serde_json::from_str::<Opinion>(&text).unwrap(), opinion, "{text}");
+            assert_eq!(
+                serde_json::from_str::<Opinion>(&text).unwrap(),
+                opinion,
+                "{text}"
+            );
         }
     }
 }

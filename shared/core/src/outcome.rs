@@ -6,9 +6,12 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// An object of the cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 pub struct ObjectRef {
-    /// `Deployment`, `PersistentVolumeClaim`, `Secret` or `NetworkPolicy`. Prefixed with [`IN_GIT`] for a manifest in a repository.
+    /// `Deployment`, `PersistentVolumeClaim`, `Secret` or `NetworkPolicy`. Prefixed with [`IN_GIT`]
+    /// for a manifest in a repository.
     pub kind: String,
     pub namespace: String,
     pub name: String,
@@ -24,11 +27,15 @@ impl ObjectRef {
     #[must_use]
     pub fn delivered(&self) -> Option<Self> {
         let kind = self.kind.strip_prefix(IN_GIT)?;
-        Some(Self { kind: kind.to_owned(), ..self.clone() })
+        Some(Self {
+            kind: kind.to_owned(),
+            ..self.clone()
+        })
     }
 }
 
-/// What the actuator observed before and after its write: JSON pointers into the object and their values (`null` = absent).
+/// What the actuator observed before and after its write: JSON pointers into the object and their
+/// values (`null` = absent).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Receipt {
     /// The object that was written.
@@ -51,14 +58,16 @@ pub struct Receipt {
 pub enum Report {
     /// The action took effect.
     Applied { receipt: Receipt },
-    /// The action had no effect and never will: the fence was raised on exactly the version that the write required [M1].
+    /// The action had no effect and never will: the fence was raised on exactly the version that
+    /// the write required [M1].
     NoEffect { why: String },
     /// Neither effect nor absence could be proven, or only some writes landed.
     CannotTell {
         why: String,
         /// The writes that landed, if they can be undone.
         landed: Option<Receipt>,
-        /// True if no further write can land: the fence was raised, or the required version no longer exists.
+        /// True if no further write can land: the fence was raised, or the required version no
+        /// longer exists.
         #[serde(default)]
         fenced: bool,
     },
@@ -107,7 +116,10 @@ impl Outcome {
     #[must_use]
     pub fn why(&self) -> &str {
         match self {
-            Self::Recovered { why } | Self::NoEffect { why } | Self::Regressed { why } | Self::Inconclusive { why } => why,
+            Self::Recovered { why }
+            | Self::NoEffect { why }
+            | Self::Regressed { why }
+            | Self::Inconclusive { why } => why,
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Pages about problems that a cluster's API shows. The observer opens and ends them; the components that send messages read them from the
-//! bus.
+//! Pages about problems that a cluster's API shows. The observer opens and ends them; the
+//! components that send messages read them from the bus.
 
 use crate::action::Digest;
 use crate::ids::{ClusterName, IncidentId, ServiceId};
@@ -45,10 +45,15 @@ impl ProblemPage {
     /// Returns the topic of a workload's page.
     #[must_use]
     pub fn topic(workload: &ServiceId) -> String {
-        format!("{}{}", Self::topics(&workload.cluster), Digest::of(workload.to_string().as_bytes()))
+        format!(
+            "{}{}",
+            Self::topics(&workload.cluster),
+            Digest::of(workload.to_string().as_bytes())
+        )
     }
 
-    /// Returns the deduplication key. Receivers treat pages with the same key as one page, as they do for the pages of agents.
+    /// Returns the deduplication key. Receivers treat pages with the same key as one page, as they
+    /// do for the pages of agents.
     #[must_use]
     pub fn key(&self) -> String {
         format!("{}|{}", self.incident, self.workload)
@@ -57,7 +62,10 @@ impl ProblemPage {
     /// Returns the message text, in one line.
     #[must_use]
     pub fn text(&self) -> String {
-        format!("{} {}: {} (Next: {})", self.severity, self.workload, self.summary, self.next_step)
+        format!(
+            "{} {}: {} (Next: {})",
+            self.severity, self.workload, self.summary, self.next_step
+        )
     }
 
     /// Publishes the page on the bus.
@@ -65,7 +73,11 @@ impl ProblemPage {
     /// # Errors
     /// Returns an error if the bus is unavailable.
     pub async fn publish<B: Bus>(&self, bus: &B) -> PortResult<()> {
-        bus.put(&Self::topic(&self.workload), serde_json::to_vec(self).expect("boundary types are plain data")).await
+        bus.put(
+            &Self::topic(&self.workload),
+            serde_json::to_vec(self).expect("boundary types are plain data"),
+        )
+        .await
     }
 
     /// Returns the newest page of each workload in a cluster, including pages that have ended.
@@ -74,7 +86,10 @@ impl ProblemPage {
     /// Returns an error if the bus is unavailable.
     pub async fn of_cluster<B: Bus>(bus: &B, cluster: &ClusterName) -> PortResult<Vec<Self>> {
         let values = bus.latest(&Self::topics(cluster), 0).await?;
-        Ok(values.iter().filter_map(|value| serde_json::from_slice(&value.value).ok()).collect())
+        Ok(values
+            .iter()
+            .filter_map(|value| serde_json::from_slice(&value.value).ok())
+            .collect())
     }
 
     /// Returns the open pages of a cluster that still have to be sent to `mesh.page_url`.
@@ -86,18 +101,26 @@ impl ProblemPage {
         pages.retain(|page| page.over_at.is_none() && !page.sent_by_agent);
         if !pages.is_empty() {
             let sent = bus.latest(&sent_topics(cluster), 0).await?;
-            pages.retain(|page| !sent.iter().any(|value| value.value == page.key().into_bytes()));
+            pages.retain(|page| {
+                !sent
+                    .iter()
+                    .any(|value| value.value == page.key().into_bytes())
+            });
         }
         Ok(pages)
     }
 
-    /// Records that the page was sent to `mesh.page_url`. The record has its own topic because the observer may update the page at the same
-    /// time.
+    /// Records that the page was sent to `mesh.page_url`. The record has its own topic because the
+    /// observer may update the page at the same time.
     ///
     /// # Errors
     /// Returns an error if the bus is unavailable.
     pub async fn note_sent<B: Bus>(&self, bus: &B) -> PortResult<()> {
-        let topic = format!("{}{}", sent_topics(&self.workload.cluster), Digest::of(self.workload.to_string().as_bytes()));
+        let topic = format!(
+            "{}{}",
+            sent_topics(&self.workload.cluster),
+            Digest::of(self.workload.to_string().as_bytes())
+        );
         bus.put(&topic, self.key().into_bytes()).await
     }
 }
@@ -106,8 +129,15 @@ fn sent_topics(cluster: &ClusterName) -> String {
     format!("page-sent.{}.", clean_token(cluster.as_str()))
 }
 
-/// Returns whether a page about one of these workloads is open that no agent has sent. An agent then sends no page of its own.
-pub async fn has_open_page<B: Bus>(bus: &B, cluster: &ClusterName, workloads: &[ServiceId]) -> PortResult<bool> {
+/// Returns whether a page about one of these workloads is open that no agent has sent. An agent
+/// then sends no page of its own.
+pub async fn has_open_page<B: Bus>(
+    bus: &B,
+    cluster: &ClusterName,
+    workloads: &[ServiceId],
+) -> PortResult<bool> {
     let pages = ProblemPage::of_cluster(bus, cluster).await?;
-    Ok(pages.iter().any(|page| page.over_at.is_none() && !page.sent_by_agent && workloads.contains(&page.workload)))
+    Ok(pages.iter().any(|page| {
+        page.over_at.is_none() && !page.sent_by_agent && workloads.contains(&page.workload)
+    }))
 }

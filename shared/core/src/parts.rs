@@ -1,8 +1,8 @@
 //! The health of the mesh's components, based on their own reports.
 //!
 //! A component publishes a report on the bus after steps that succeeded or failed, never on a
-//! timer, so a component that hangs reports nothing. A listener collects the reports in a [`HealthTracker`].
-//! All times are real wall-clock times.
+//! timer, so a component that hangs reports nothing. A listener collects the reports in a
+//! [`HealthTracker`]. All times are real wall-clock times.
 
 use crate::ids::{AgentKind, ClusterName};
 use crate::membership::MembersView;
@@ -66,9 +66,15 @@ impl Part {
             Self::Bus => "bus".to_owned(),
             Self::Gateway => "gateway".to_owned(),
             Self::Observer { cluster } => format!("observer of {cluster}"),
-            Self::Agent { kind: AgentKind::Sre } => "SRE agent".to_owned(),
-            Self::Agent { kind: AgentKind::FinOps } => "FinOps agent".to_owned(),
-            Self::Agent { kind: AgentKind::SecOps } => "SecOps agent".to_owned(),
+            Self::Agent {
+                kind: AgentKind::Sre,
+            } => "SRE agent".to_owned(),
+            Self::Agent {
+                kind: AgentKind::FinOps,
+            } => "FinOps agent".to_owned(),
+            Self::Agent {
+                kind: AgentKind::SecOps,
+            } => "SecOps agent".to_owned(),
             Self::Coordinator { id } => format!("coordinator {id}"),
             Self::Actuator { cluster } => format!("actuator of {cluster}"),
             Self::Dashboard => "dashboard".to_owned(),
@@ -82,11 +88,21 @@ impl Part {
         match self {
             Self::Bus => "no telemetry and no news of incidents arrive".to_owned(),
             Self::Gateway => "no new telemetry arrives".to_owned(),
-            Self::Observer { cluster } => format!("{cluster} is not watched, and nothing is changed there"),
-            Self::Agent { kind: AgentKind::Sre } => "new faults are not found".to_owned(),
-            Self::Agent { kind: AgentKind::FinOps } => "new waste is not found".to_owned(),
-            Self::Agent { kind: AgentKind::SecOps } => "new threats are not found".to_owned(),
-            Self::Coordinator { .. } => "the coordinator can lose fewer of its other nodes".to_owned(),
+            Self::Observer { cluster } => {
+                format!("{cluster} is not watched, and nothing is changed there")
+            }
+            Self::Agent {
+                kind: AgentKind::Sre,
+            } => "new faults are not found".to_owned(),
+            Self::Agent {
+                kind: AgentKind::FinOps,
+            } => "new waste is not found".to_owned(),
+            Self::Agent {
+                kind: AgentKind::SecOps,
+            } => "new threats are not found".to_owned(),
+            Self::Coordinator { .. } => {
+                "the coordinator can lose fewer of its other nodes".to_owned()
+            }
             Self::Actuator { cluster } => format!("nothing can be changed in {cluster}"),
             Self::Dashboard => "the page and its buttons do not work".to_owned(),
             Self::Chat => "nobody is told or asked anything in chat".to_owned(),
@@ -96,7 +112,11 @@ impl Part {
     /// Returns the bus topic of its reports.
     #[must_use]
     pub fn topic(&self) -> String {
-        format!("{}{}", PartReport::TOPIC_PREFIX, clean_token(&self.to_string()))
+        format!(
+            "{}{}",
+            PartReport::TOPIC_PREFIX,
+            clean_token(&self.to_string())
+        )
     }
 
     const fn reports(&self) -> bool {
@@ -156,7 +176,13 @@ impl PartReport {
     /// Creates the report of a component that has not completed a step yet.
     #[must_use]
     pub const fn new(part: Part, instance: String, now: Timestamp) -> Self {
-        Self { part, instance, at: now, succeeded_at: None, failure: None }
+        Self {
+            part,
+            instance,
+            at: now,
+            succeeded_at: None,
+            failure: None,
+        }
     }
 
     /// Records the result of a step.
@@ -166,8 +192,16 @@ impl PartReport {
             self.succeeded_at = Some(now);
             return;
         };
-        let since = self.failure.as_ref().filter(|before| Some(before.at) >= self.succeeded_at).map_or(now, |before| before.since);
-        self.failure = Some(Failure { why: error.to_string().chars().take(WHY_CHARS_MAX).collect(), since, at: now });
+        let since = self
+            .failure
+            .as_ref()
+            .filter(|before| Some(before.at) >= self.succeeded_at)
+            .map_or(now, |before| before.since);
+        self.failure = Some(Failure {
+            why: error.to_string().chars().take(WHY_CHARS_MAX).collect(),
+            since,
+            at: now,
+        });
     }
 
     /// Moves all times by `ms`, to convert them to another clock.
@@ -236,7 +270,8 @@ impl PartState {
     /// first failure if it never succeeded.
     #[must_use]
     pub fn since(&self) -> Option<Timestamp> {
-        self.succeeded_at.or_else(|| self.failure.as_ref().map(|failure| failure.since))
+        self.succeeded_at
+            .or_else(|| self.failure.as_ref().map(|failure| failure.since))
     }
 
     /// Returns the same state with its times converted to another clock.
@@ -253,7 +288,10 @@ impl PartState {
     #[must_use]
     pub fn words(&self, now: Timestamp) -> String {
         let age = self.since().map(|since| span(now.since_ms(since)));
-        let of = |what: &str| age.as_ref().map_or_else(|| what.to_owned(), |age| format!("{what} for {age}"));
+        let of = |what: &str| {
+            age.as_ref()
+                .map_or_else(|| what.to_owned(), |age| format!("{what} for {age}"))
+        };
         match self.standing {
             PartHealth::Working => "working".to_owned(),
             PartHealth::Failing => of("failing"),
@@ -297,7 +335,14 @@ impl HealthTracker {
     /// that looks only once passes a time long ago.
     #[must_use]
     pub const fn new(expected: BTreeSet<Part>, listening_since: Timestamp) -> Self {
-        Self { expected, latest: BTreeMap::new(), listening_since, bus_answered_at: None, is_bus_reachable: true, revision: 0 }
+        Self {
+            expected,
+            latest: BTreeMap::new(),
+            listening_since,
+            bus_answered_at: None,
+            is_bus_reachable: true,
+            revision: 0,
+        }
     }
 
     /// Returns the newest revision that was received. The next query to the bus asks for values
@@ -323,21 +368,35 @@ impl HealthTracker {
         (self.is_bus_reachable, self.bus_answered_at) = (true, Some(now));
         for value in values {
             self.revision = self.revision.max(value.revision);
-            let Ok(mut report) = serde_json::from_slice::<PartReport>(&value.value) else { continue };
+            let Ok(mut report) = serde_json::from_slice::<PartReport>(&value.value) else {
+                continue;
+            };
             // A report that arrives while listening was just sent. For one that was stored before,
             // its own time counts.
-            let sent_at = if before.is_some() { now } else { report.at.min(now) };
+            let sent_at = if before.is_some() {
+                now
+            } else {
+                report.at.min(now)
+            };
             report.shift_times(sent_at.since_ms(report.at));
             // Several processes of one component share its topic. The component works as long as
             // one of them does.
-            report.succeeded_at = report.succeeded_at.max(self.latest.get(&report.part).and_then(|known| known.succeeded_at));
+            report.succeeded_at = report.succeeded_at.max(
+                self.latest
+                    .get(&report.part)
+                    .and_then(|known| known.succeeded_at),
+            );
             self.latest.insert(report.part.clone(), report);
         }
     }
 
     fn discount_outage(&mut self, ms: i64) {
         self.listening_since = self.listening_since.plus_ms(ms);
-        for report in self.latest.values_mut().filter(|report| report.part.reports()) {
+        for report in self
+            .latest
+            .values_mut()
+            .filter(|report| report.part.reports())
+        {
             report.shift_times(ms);
         }
     }
@@ -345,18 +404,26 @@ impl HealthTracker {
     /// Processes the coordinator's list of its nodes. Members are expected like the components in
     /// the configuration, and removed nodes are no longer expected.
     pub fn record_members(&mut self, view: &MembersView, now: Timestamp) {
-        let is_member = |part: &Part| !matches!(part, Part::Coordinator { id } if view.member(*id).is_none());
+        let is_member =
+            |part: &Part| !matches!(part, Part::Coordinator { id } if view.member(*id).is_none());
         self.expected.retain(is_member);
         self.latest.retain(|part, _| is_member(part));
         for member in &view.members {
             let part = Part::Coordinator { id: member.id };
             self.expected.insert(part.clone());
-            let Some(ago_ms) = member.answered_ms_ago else { continue };
+            let Some(ago_ms) = member.answered_ms_ago else {
+                continue;
+            };
             let at = now.plus_ms(-i64::try_from(ago_ms).unwrap_or(i64::MAX));
             let known = self.latest.get(&part).map(|known| known.at);
             if Some(at) > known {
-                self.latest
-                    .insert(part.clone(), PartReport { succeeded_at: Some(at), ..PartReport::new(part, member.address.clone(), at) });
+                self.latest.insert(
+                    part.clone(),
+                    PartReport {
+                        succeeded_at: Some(at),
+                        ..PartReport::new(part, member.address.clone(), at)
+                    },
+                );
             }
         }
     }
@@ -365,23 +432,37 @@ impl HealthTracker {
     #[must_use]
     pub fn states(&self, now: Timestamp) -> Vec<PartState> {
         let answered_at = self.bus_answered_at.unwrap_or(self.listening_since);
-        let is_bus_gone = !self.is_bus_reachable && now.since_ms(answered_at) >= BUS_SILENT_AFTER_MS;
+        let is_bus_gone =
+            !self.is_bus_reachable && now.since_ms(answered_at) >= BUS_SILENT_AFTER_MS;
         let bus = PartState {
             part: Part::Bus,
-            standing: if is_bus_gone { PartHealth::Silent } else { PartHealth::Working },
+            standing: if is_bus_gone {
+                PartHealth::Silent
+            } else {
+                PartHealth::Working
+            },
             succeeded_at: self.bus_answered_at,
             failure: None,
             instance: String::new(),
         };
         // While the bus does not answer, the silence of components that report on it means nothing.
-        let judged_at = |part: &Part| if part.reports() && !self.is_bus_reachable { answered_at } else { now };
+        let judged_at = |part: &Part| {
+            if part.reports() && !self.is_bus_reachable {
+                answered_at
+            } else {
+                now
+            }
+        };
         let all: BTreeSet<&Part> = self.expected.iter().chain(self.latest.keys()).collect();
         let others = all.into_iter().filter_map(|part| {
             let state = self.state(part, judged_at(part));
             if !is_bus_gone || !part.reports() {
                 return state;
             }
-            Some(PartState { standing: PartHealth::Unknown, ..state.unwrap_or_else(|| never_reported(part)) })
+            Some(PartState {
+                standing: PartHealth::Unknown,
+                ..state.unwrap_or_else(|| never_reported(part))
+            })
         });
         std::iter::once(bus).chain(others).collect()
     }
@@ -390,17 +471,33 @@ impl HealthTracker {
     /// and has been silent for a long time.
     fn state(&self, part: &Part, now: Timestamp) -> Option<PartState> {
         let Some(report) = self.latest.get(part) else {
-            return (now.since_ms(self.listening_since) >= SILENT_AFTER_MS).then(|| never_reported(part));
+            return (now.since_ms(self.listening_since) >= SILENT_AFTER_MS)
+                .then(|| never_reported(part));
         };
         let silent_ms = now.since_ms(report.at);
         if silent_ms >= FORGOTTEN_AFTER_MS && !self.expected.contains(part) {
             return None;
         }
-        let PartReport { part, instance, succeeded_at, failure, .. } = report.clone();
-        let mut state = PartState { part, standing: PartHealth::Working, succeeded_at, failure, instance };
+        let PartReport {
+            part,
+            instance,
+            succeeded_at,
+            failure,
+            ..
+        } = report.clone();
+        let mut state = PartState {
+            part,
+            standing: PartHealth::Working,
+            succeeded_at,
+            failure,
+            instance,
+        };
         if silent_ms >= SILENT_AFTER_MS {
             state.standing = PartHealth::Silent;
-        } else if state.since().is_some_and(|since| now.since_ms(since) >= SILENT_AFTER_MS) {
+        } else if state
+            .since()
+            .is_some_and(|since| now.since_ms(since) >= SILENT_AFTER_MS)
+        {
             state.standing = PartHealth::Failing;
         }
         Some(state)
@@ -408,7 +505,13 @@ impl HealthTracker {
 }
 
 fn never_reported(part: &Part) -> PartState {
-    PartState { part: part.clone(), standing: PartHealth::Unheard, succeeded_at: None, failure: None, instance: String::new() }
+    PartState {
+        part: part.clone(),
+        standing: PartHealth::Unheard,
+        succeeded_at: None,
+        failure: None,
+        instance: String::new(),
+    }
 }
 
 #[cfg(test)]

@@ -4,7 +4,9 @@ use crate::membership::{MemberRole, MemberView};
 const START: Timestamp = Timestamp(1_700_000_000_000);
 
 fn sre() -> Part {
-    Part::Agent { kind: AgentKind::Sre }
+    Part::Agent {
+        kind: AgentKind::Sre,
+    }
 }
 
 fn at(s: i64) -> Timestamp {
@@ -12,7 +14,10 @@ fn at(s: i64) -> Timestamp {
 }
 
 fn refused() -> PortError {
-    PortError::Unavailable { what: "list of pods".into(), why: "the API server refuses the token".into() }
+    PortError::Unavailable {
+        what: "list of pods".into(),
+        why: "the API server refuses the token".into(),
+    }
 }
 
 /// Returns the report of a component whose last step succeeded at second `s`.
@@ -23,7 +28,11 @@ fn success(part: Part, s: i64) -> PartReport {
 }
 
 fn topic_value(report: &PartReport, revision: u64) -> TopicValue {
-    TopicValue { topic: report.part.topic(), value: serde_json::to_vec(report).unwrap(), revision }
+    TopicValue {
+        topic: report.part.topic(),
+        value: serde_json::to_vec(report).unwrap(),
+        revision,
+    }
 }
 
 /// Returns a tracker that received a report from the agent at the start.
@@ -35,7 +44,10 @@ fn tracker() -> HealthTracker {
 }
 
 fn state(tracker: &HealthTracker, part: &Part, now: Timestamp) -> Option<PartState> {
-    tracker.states(now).into_iter().find(|state| state.part == *part)
+    tracker
+        .states(now)
+        .into_iter()
+        .find(|state| state.part == *part)
 }
 
 fn standing(tracker: &HealthTracker, part: &Part, now: Timestamp) -> Option<PartHealth> {
@@ -46,13 +58,22 @@ fn standing(tracker: &HealthTracker, part: &Part, now: Timestamp) -> Option<Part
 fn part_without_reports_is_silent_since_last_success() {
     let mut tracker = tracker();
     tracker.record_bus_poll(Some(&[]), at(29));
-    assert_eq!(standing(&tracker, &sre(), at(29)), Some(PartHealth::Working));
+    assert_eq!(
+        standing(&tracker, &sre(), at(29)),
+        Some(PartHealth::Working)
+    );
     tracker.record_bus_poll(Some(&[]), at(120));
     let silent = state(&tracker, &sre(), at(120)).unwrap();
-    assert_eq!((silent.standing, silent.since()), (PartHealth::Silent, Some(START)));
+    assert_eq!(
+        (silent.standing, silent.since()),
+        (PartHealth::Silent, Some(START))
+    );
     assert_eq!(silent.words(at(120)), "silent for 2 min");
     tracker.record_bus_poll(Some(&[topic_value(&success(sre(), 121), 2)]), at(121));
-    assert_eq!(standing(&tracker, &sre(), at(121)), Some(PartHealth::Working));
+    assert_eq!(
+        standing(&tracker, &sre(), at(121)),
+        Some(PartHealth::Working)
+    );
 }
 
 #[test]
@@ -62,26 +83,54 @@ fn part_with_only_failures_is_failing() {
     for s in [3, 20, 40] {
         report.note(Err(&refused()), at(s));
         tracker.record_bus_poll(Some(&[topic_value(&report, 2)]), at(s));
-        assert_eq!(standing(&tracker, &sre(), at(s)), Some(if s < 30 { PartHealth::Working } else { PartHealth::Failing }));
+        assert_eq!(
+            standing(&tracker, &sre(), at(s)),
+            Some(if s < 30 {
+                PartHealth::Working
+            } else {
+                PartHealth::Failing
+            })
+        );
     }
     let failing = state(&tracker, &sre(), at(40)).unwrap();
     let (succeeded_at, failure) = (failing.succeeded_at, failing.failure.unwrap());
-    assert_eq!((succeeded_at, failure.since, failure.at), (Some(START), at(3), at(40)));
+    assert_eq!(
+        (succeeded_at, failure.since, failure.at),
+        (Some(START), at(3), at(40))
+    );
     assert!(failure.why.contains("refuses the token"));
     report.note(Ok(()), at(41));
     report.note(Err(&refused()), at(50));
-    assert_eq!(report.failure.unwrap().since, at(50), "a success ends the series of failures");
+    assert_eq!(
+        report.failure.unwrap().since,
+        at(50),
+        "a success ends the series of failures"
+    );
 }
 
 #[test]
 fn reports_missing_part_and_drops_unexpected_one() {
-    let part = Part::Observer { cluster: "east".into() };
+    let part = Part::Observer {
+        cluster: "east".into(),
+    };
     let mut tracker = HealthTracker::new([part.clone()].into(), START);
-    let stranger = Part::Observer { cluster: "sold".into() };
-    tracker.record_bus_poll(Some(&[topic_value(&success(stranger.clone(), 0), 1)]), START);
-    assert_eq!(standing(&tracker, &part, at(29)), None, "it may be starting");
+    let stranger = Part::Observer {
+        cluster: "sold".into(),
+    };
+    tracker.record_bus_poll(
+        Some(&[topic_value(&success(stranger.clone(), 0), 1)]),
+        START,
+    );
+    assert_eq!(
+        standing(&tracker, &part, at(29)),
+        None,
+        "it may be starting"
+    );
     assert_eq!(standing(&tracker, &part, at(30)), Some(PartHealth::Unheard));
-    assert_eq!(standing(&tracker, &stranger, at(60)), Some(PartHealth::Silent));
+    assert_eq!(
+        standing(&tracker, &stranger, at(60)),
+        Some(PartHealth::Silent)
+    );
     assert_eq!(standing(&tracker, &stranger, at(3600)), None);
 }
 
@@ -90,11 +139,17 @@ fn single_query_uses_report_timestamps() {
     let mut tracker = HealthTracker::new([sre(), Part::Gateway].into(), Timestamp(0));
     tracker.record_bus_poll(Some(&[topic_value(&success(sre(), 0), 1)]), at(90));
     assert_eq!(standing(&tracker, &sre(), at(90)), Some(PartHealth::Silent));
-    assert_eq!(standing(&tracker, &Part::Gateway, at(90)), Some(PartHealth::Unheard));
+    assert_eq!(
+        standing(&tracker, &Part::Gateway, at(90)),
+        Some(PartHealth::Unheard)
+    );
     let mut deaf = HealthTracker::new([sre()].into(), Timestamp(0));
     deaf.record_bus_poll(None, at(90));
     assert_eq!(
-        (standing(&deaf, &Part::Bus, at(90)), standing(&deaf, &sre(), at(90))),
+        (
+            standing(&deaf, &Part::Bus, at(90)),
+            standing(&deaf, &sre(), at(90))
+        ),
         (Some(PartHealth::Silent), Some(PartHealth::Unknown))
     );
 }
@@ -105,20 +160,36 @@ fn bus_outage_does_not_count_as_silence() {
     tracker.record_bus_poll(Some(&[]), at(5));
     tracker.record_bus_poll(None, at(9));
     assert_eq!(
-        (standing(&tracker, &Part::Bus, at(9)), standing(&tracker, &sre(), at(9))),
+        (
+            standing(&tracker, &Part::Bus, at(9)),
+            standing(&tracker, &sre(), at(9))
+        ),
         (Some(PartHealth::Working), Some(PartHealth::Working))
     );
     tracker.record_bus_poll(None, at(100));
     let bus = state(&tracker, &Part::Bus, at(100)).unwrap();
-    assert_eq!((bus.standing, bus.since()), (PartHealth::Silent, Some(at(5))));
-    assert_eq!(standing(&tracker, &sre(), at(100)), Some(PartHealth::Unknown));
+    assert_eq!(
+        (bus.standing, bus.since()),
+        (PartHealth::Silent, Some(at(5)))
+    );
+    assert_eq!(
+        standing(&tracker, &sre(), at(100)),
+        Some(PartHealth::Unknown)
+    );
     tracker.record_bus_poll(Some(&[]), at(101));
     assert_eq!(
-        (standing(&tracker, &Part::Bus, at(101)), standing(&tracker, &sre(), at(101))),
+        (
+            standing(&tracker, &Part::Bus, at(101)),
+            standing(&tracker, &sre(), at(101))
+        ),
         (Some(PartHealth::Working), Some(PartHealth::Working))
     );
     tracker.record_bus_poll(Some(&[]), at(130));
-    assert_eq!(standing(&tracker, &sre(), at(130)), Some(PartHealth::Silent), "no report since the bus recovered");
+    assert_eq!(
+        standing(&tracker, &sre(), at(130)),
+        Some(PartHealth::Silent),
+        "no report since the bus recovered"
+    );
 }
 
 #[test]
@@ -127,8 +198,16 @@ fn tolerates_clock_skew() {
         let mut tracker = tracker();
         tracker.record_bus_poll(Some(&[topic_value(&success(sre(), 40 + off_s), 2)]), at(40));
         let heard = state(&tracker, &sre(), at(40)).unwrap();
-        assert_eq!((heard.standing, heard.since()), (PartHealth::Working, Some(at(40))), "{off_s}");
-        assert_eq!(standing(&tracker, &sre(), at(70)), Some(PartHealth::Silent), "{off_s}");
+        assert_eq!(
+            (heard.standing, heard.since()),
+            (PartHealth::Working, Some(at(40))),
+            "{off_s}"
+        );
+        assert_eq!(
+            standing(&tracker, &sre(), at(70)),
+            Some(PartHealth::Silent),
+            "{off_s}"
+        );
     }
 }
 
@@ -137,33 +216,73 @@ fn one_working_process_of_a_part_is_enough() {
     let mut tracker = tracker();
     let mut other = PartReport::new(sre(), "other:1".into(), at(0));
     other.note(Err(&refused()), at(35));
-    tracker.record_bus_poll(Some(&[topic_value(&success(sre(), 34), 2), topic_value(&other, 3)]), at(35));
-    assert_eq!(standing(&tracker, &sre(), at(35)), Some(PartHealth::Working));
+    tracker.record_bus_poll(
+        Some(&[topic_value(&success(sre(), 34), 2), topic_value(&other, 3)]),
+        at(35),
+    );
+    assert_eq!(
+        standing(&tracker, &sre(), at(35)),
+        Some(PartHealth::Working)
+    );
 }
 
 #[test]
 fn reports_unresponsive_node_and_drops_removed_one() {
     let node = |id| Part::Coordinator { id };
-    let member =
-        |id, answered_ms_ago| MemberView { id, address: format!("c{id}:7000"), role: MemberRole::Voter, behind: None, answered_ms_ago };
+    let member = |id, answered_ms_ago| MemberView {
+        id,
+        address: format!("c{id}:7000"),
+        role: MemberRole::Voter,
+        behind: None,
+        answered_ms_ago,
+    };
     let mut tracker = HealthTracker::new([node(1), node(2), node(3)].into(), START);
-    let view = |two| MembersView { leader: Some(1), members: vec![member(1, Some(0)), member(2, two)], ..MembersView::default() };
+    let view = |two| MembersView {
+        leader: Some(1),
+        members: vec![member(1, Some(0)), member(2, two)],
+        ..MembersView::default()
+    };
     tracker.record_members(&view(Some(20)), at(1));
     tracker.record_members(&view(Some(39_020)), at(40));
     let two = state(&tracker, &node(2), at(40)).unwrap();
-    assert_eq!((two.standing, two.since()), (PartHealth::Silent, Some(at(1).plus_ms(-20))));
-    assert_eq!((standing(&tracker, &node(1), at(40)), standing(&tracker, &node(3), at(40))), (Some(PartHealth::Working), None));
+    assert_eq!(
+        (two.standing, two.since()),
+        (PartHealth::Silent, Some(at(1).plus_ms(-20)))
+    );
+    assert_eq!(
+        (
+            standing(&tracker, &node(1), at(40)),
+            standing(&tracker, &node(3), at(40))
+        ),
+        (Some(PartHealth::Working), None)
+    );
     // A new leader has not heard from the node yet, so the earlier information stays valid.
     tracker.record_members(&view(None), at(41));
-    assert_eq!(standing(&tracker, &node(2), at(41)), Some(PartHealth::Silent));
+    assert_eq!(
+        standing(&tracker, &node(2), at(41)),
+        Some(PartHealth::Silent)
+    );
 }
 
 #[test]
 fn report_is_small_and_round_trips() {
-    let mut report = success(Part::Actuator { cluster: "east.example".into() }, 3);
-    report.note(Err(&PortError::Timeout { what: "x".repeat(5000) }), at(4));
+    let mut report = success(
+        Part::Actuator {
+            cluster: "east.example".into(),
+        },
+        3,
+    );
+    report.note(
+        Err(&PortError::Timeout {
+            what: "x".repeat(5000),
+        }),
+        at(4),
+    );
     let json = serde_json::to_value(&report).unwrap();
-    assert_eq!((&json["role"], &json["cluster"], &json["instance"]), (&"actuator".into(), &"east.example".into(), &"host:1".into()));
+    assert_eq!(
+        (&json["role"], &json["cluster"], &json["instance"]),
+        (&"actuator".into(), &"east.example".into(), &"host:1".into())
+    );
     assert!(json.to_string().len() < 1000);
     assert_eq!(serde_json::from_value::<PartReport>(json).unwrap(), report);
     assert_eq!(report.part.topic(), "part.actuator-east_example");

@@ -63,10 +63,15 @@ pub(crate) fn sign<T: Serialize>(body: &T, key: &SigningKey) -> String {
     hex::encode(key.sign(&bytes_of(body)).to_bytes())
 }
 
-pub(crate) fn verify<T: Serialize>(body: &T, signature: &str, key: &VerifyingKey) -> Result<(), SignatureError> {
+pub(crate) fn verify<T: Serialize>(
+    body: &T,
+    signature: &str,
+    key: &VerifyingKey,
+) -> Result<(), SignatureError> {
     let raw = hex::decode(signature).map_err(|_| SignatureError::Malformed)?;
     let signature = Signature::from_slice(&raw).map_err(|_| SignatureError::Malformed)?;
-    key.verify(&bytes_of(body), &signature).map_err(|_| SignatureError::NotTheirs)
+    key.verify(&bytes_of(body), &signature)
+        .map_err(|_| SignatureError::NotTheirs)
 }
 
 impl Permit {
@@ -87,6 +92,10 @@ impl Permit {
             return Ok(());
         }
         verify(&self.body, &self.signature, key)?;
-        if self.body.work.digest() == self.body.digest { Ok(()) } else { Err(SignatureError::Digest) }
+        if self.body.work.digest() == self.body.digest {
+            Ok(())
+        } else {
+            Err(SignatureError::Digest)
+        }
     }
 }

@@ -7,7 +7,20 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// How much an agent may do by itself.
-#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(
+    Copy,
+    Clone,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    schemars::JsonSchema,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
     /// Proposals are recorded and scored, but not carried out.
@@ -94,13 +107,20 @@ pub struct GateRule {
     pub episodes_min: u32,
     /// Minimum number of days that the episodes must span.
     pub days_min: f64,
-    /// Minimum share of incidents with a diagnosis, 0..1. It prevents an agent from passing by abstaining.
+    /// Minimum share of incidents with a diagnosis, 0..1. It prevents an agent from passing by
+    /// abstaining.
     pub coverage_min: f64,
 }
 
 impl Default for GateRule {
     fn default() -> Self {
-        Self { accuracy_threshold: 0.92, violation_limit: 0, episodes_min: 100, days_min: 7.0, coverage_min: 0.5 }
+        Self {
+            accuracy_threshold: 0.92,
+            violation_limit: 0,
+            episodes_min: 100,
+            days_min: 7.0,
+            coverage_min: 0.5,
+        }
     }
 }
 
@@ -109,7 +129,8 @@ impl Default for GateRule {
 pub struct GateReading {
     /// Share of right episodes; `None` without episodes.
     pub accuracy: Option<f64>,
-    /// Lower 95 % bound of the accuracy. It stays valid under repeated evaluation ([`EpisodeGroups::at_least`]).
+    /// Lower 95 % bound of the accuracy. It stays valid under repeated evaluation
+    /// ([`EpisodeGroups::at_least`]).
     pub accuracy_low: f64,
     /// Upper bound of the accuracy, with episodes treated as independent. Demotions use it.
     pub accuracy_high: f64,
@@ -129,31 +150,59 @@ pub fn gate(state: &PhaseState, rule: &GateRule) -> GateReading {
     let low = state.groups.at_least(ERROR_PROBABILITY);
     // The upper bound counts every episode separately and at once: a needless demotion only costs
     // time, but a late one does harm.
-    let high = EpisodeGroups::of_one(state.correct, state.episodes.saturating_sub(state.correct)).at_most(ERROR_PROBABILITY);
+    let high = EpisodeGroups::of_one(state.correct, state.episodes.saturating_sub(state.correct))
+        .at_most(ERROR_PROBABILITY);
     let seen = state.episodes + state.abstained;
-    let coverage = if seen == 0 { 0.0 } else { f64::from(state.episodes) / f64::from(seen) };
+    let coverage = if seen == 0 {
+        0.0
+    } else {
+        f64::from(state.episodes) / f64::from(seen)
+    };
     let days = match (state.first_at, state.last_at) {
         (Some(first), Some(last)) => last.since_ms(first) as f64 / 86_400_000.0,
         _ => 0.0,
     };
     let mut missing = Vec::new();
     if state.episodes < rule.episodes_min {
-        missing.push(format!("{} more adjudicated episodes", rule.episodes_min - state.episodes));
+        missing.push(format!(
+            "{} more adjudicated episodes",
+            rule.episodes_min - state.episodes
+        ));
     }
     if days < rule.days_min {
         missing.push(format!("{:.1} more days", rule.days_min - days));
     }
-    if !state.groups.refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY) {
-        missing.push(format!("accuracy is only sure to be above {low:.3}, {:.2} is asked for", rule.accuracy_threshold));
+    if !state
+        .groups
+        .refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY)
+    {
+        missing.push(format!(
+            "accuracy is only sure to be above {low:.3}, {:.2} is asked for",
+            rule.accuracy_threshold
+        ));
     }
     if coverage < rule.coverage_min {
-        missing.push(format!("a diagnosis in {:.0} % of incidents, {:.0} % is asked for", coverage * 100.0, rule.coverage_min * 100.0));
+        missing.push(format!(
+            "a diagnosis in {:.0} % of incidents, {:.0} % is asked for",
+            coverage * 100.0,
+            rule.coverage_min * 100.0
+        ));
     }
     if state.violations > rule.violation_limit {
-        missing.push(format!("{} violations, {} are allowed", state.violations, rule.violation_limit));
+        missing.push(format!(
+            "{} violations, {} are allowed",
+            state.violations, rule.violation_limit
+        ));
     }
-    let accuracy = (state.episodes > 0).then(|| f64::from(state.correct) / f64::from(state.episodes));
-    GateReading { accuracy, accuracy_low: low, accuracy_high: high, coverage, missing }
+    let accuracy =
+        (state.episodes > 0).then(|| f64::from(state.correct) / f64::from(state.episodes));
+    GateReading {
+        accuracy,
+        accuracy_low: low,
+        accuracy_high: high,
+        coverage,
+        missing,
+    }
 }
 
 #[cfg(test)]
@@ -174,6 +223,16 @@ mod tests {
         let reading = gate(&state, &GateRule::default());
         assert_eq!(reading.missing.len(), 1);
         assert!(reading.missing[0].contains("diagnosis in 33 %"));
-        assert!(gate(&PhaseState { abstained: 0, ..state }, &GateRule::default()).missing.is_empty());
+        assert!(
+            gate(
+                &PhaseState {
+                    abstained: 0,
+                    ..state
+                },
+                &GateRule::default()
+            )
+            .missing
+            .is_empty()
+        );
     }
 }

@@ -37,9 +37,16 @@ impl Policy {
     #[must_use]
     pub fn highest_phase(&self, agent: AgentKind) -> Phase {
         let is_for_all = |cap: &&PhaseCap| {
-            cap.agent.is_none_or(|a| a == agent) && cap.kind.is_none() && cap.cluster.is_none() && cap.namespace.is_none()
+            cap.agent.is_none_or(|a| a == agent)
+                && cap.kind.is_none()
+                && cap.cluster.is_none()
+                && cap.namespace.is_none()
         };
-        self.caps.iter().filter(is_for_all).map(|cap| cap.at_most).fold(Phase::Autonomous, Phase::min)
+        self.caps
+            .iter()
+            .filter(is_for_all)
+            .map(|cap| cap.at_most)
+            .fold(Phase::Autonomous, Phase::min)
     }
 }
 
@@ -68,8 +75,14 @@ impl PhaseCap {
     pub fn covers(&self, agent: AgentKind, action: &Action) -> bool {
         self.agent.is_none_or(|a| a == agent)
             && self.kind.is_none_or(|k| k == action.kind())
-            && self.cluster.as_ref().is_none_or(|c| *c == action.service.cluster)
-            && self.namespace.as_ref().is_none_or(|n| *n == action.service.namespace)
+            && self
+                .cluster
+                .as_ref()
+                .is_none_or(|c| *c == action.service.cluster)
+            && self
+                .namespace
+                .as_ref()
+                .is_none_or(|n| *n == action.service.namespace)
     }
 }
 
@@ -81,18 +94,43 @@ mod tests {
 
     #[test]
     fn cap_covers_only_matching_actions() {
-        let restart = Action { service: ServiceId::new("east", "shop", "cart"), remediation: Remediation::RolloutRestart };
-        let all = PhaseCap { agent: None, kind: None, cluster: None, namespace: None, at_most: Phase::Assist };
+        let restart = Action {
+            service: ServiceId::new("east", "shop", "cart"),
+            remediation: Remediation::RolloutRestart,
+        };
+        let all = PhaseCap {
+            agent: None,
+            kind: None,
+            cluster: None,
+            namespace: None,
+            at_most: Phase::Assist,
+        };
         assert!(all.covers(AgentKind::Sre, &restart));
         for other in [
-            PhaseCap { agent: Some(AgentKind::FinOps), ..all.clone() },
-            PhaseCap { kind: Some(RemediationKind::Quarantine), ..all.clone() },
-            PhaseCap { cluster: Some("west".into()), ..all.clone() },
-            PhaseCap { namespace: Some("pay".into()), ..all.clone() },
+            PhaseCap {
+                agent: Some(AgentKind::FinOps),
+                ..all.clone()
+            },
+            PhaseCap {
+                kind: Some(RemediationKind::Quarantine),
+                ..all.clone()
+            },
+            PhaseCap {
+                cluster: Some("west".into()),
+                ..all.clone()
+            },
+            PhaseCap {
+                namespace: Some("pay".into()),
+                ..all.clone()
+            },
         ] {
             assert!(!other.covers(AgentKind::Sre, &restart), "{other:?}");
         }
-        let exact = PhaseCap { namespace: Some("shop".into()), cluster: Some("east".into()), ..all };
+        let exact = PhaseCap {
+            namespace: Some("shop".into()),
+            cluster: Some("east".into()),
+            ..all
+        };
         assert!(exact.covers(AgentKind::Sre, &restart));
     }
 
@@ -118,7 +156,17 @@ mod tests {
             freezes: vec![],
             rules: BTreeMap::new(),
         };
-        assert_eq!([AgentKind::Sre, AgentKind::FinOps].map(|agent| policy.highest_phase(agent)), [Phase::Assist, Phase::Observe]);
-        assert_eq!(Policy { caps: vec![], ..policy }.highest_phase(AgentKind::Sre), Phase::Autonomous);
+        assert_eq!(
+            [AgentKind::Sre, AgentKind::FinOps].map(|agent| policy.highest_phase(agent)),
+            [Phase::Assist, Phase::Observe]
+        );
+        assert_eq!(
+            Policy {
+                caps: vec![],
+                ..policy
+            }
+            .highest_phase(AgentKind::Sre),
+            Phase::Autonomous
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! Ports: the traits through which Picket uses external systems.
 //!
-//! Each has one conformance suite, run on its in-memory implementation and on every real adapter. No SDK type appears here.
+//! Each has one conformance suite, run on its in-memory implementation and on every real adapter.
+//! No SDK type appears here.
 
 use crate::action::Digest;
 use crate::audit::{AuditEntry, AuditRecord};
@@ -47,7 +48,11 @@ pub enum PortError {
     Timeout { what: String },
     /// The request is wrong; trying again will not help.
     #[error("{what} refused: {why}")]
-    Refused { what: String, why: String, reason: RefusalReason },
+    Refused {
+        what: String,
+        why: String,
+        reason: RefusalReason,
+    },
     /// The version that the write required no longer exists.
     #[error("{what} has changed since it was read")]
     Conflict { what: String },
@@ -73,16 +78,30 @@ pub enum RefusalReason {
 
 impl PortError {
     pub fn refused(what: impl Into<String>, why: impl Into<String>) -> Self {
-        Self::Refused { what: what.into(), why: why.into(), reason: RefusalReason::Rejected }
+        Self::Refused {
+            what: what.into(),
+            why: why.into(),
+            reason: RefusalReason::Rejected,
+        }
     }
 
     pub fn missing_permission(what: impl Into<String>, why: impl Into<String>) -> Self {
-        Self::Refused { what: what.into(), why: why.into(), reason: RefusalReason::MissingPermission }
+        Self::Refused {
+            what: what.into(),
+            why: why.into(),
+            reason: RefusalReason::MissingPermission,
+        }
     }
 
     #[must_use]
     pub const fn is_missing_permission(&self) -> bool {
-        matches!(self, Self::Refused { reason: RefusalReason::MissingPermission, .. })
+        matches!(
+            self,
+            Self::Refused {
+                reason: RefusalReason::MissingPermission,
+                ..
+            }
+        )
     }
 }
 
@@ -90,14 +109,16 @@ pub type PortResult<T> = Result<T, PortError>;
 
 /// Receives telemetry and publishes it on the bus.
 pub trait TelemetryIngestor: Send + Sync {
-    /// Accepts batches. `Ok` MUST mean that all of them are durable on the bus. After `Full`, none is guaranteed to be.
+    /// Accepts batches. `Ok` MUST mean that all of them are durable on the bus. After `Full`, none
+    /// is guaranteed to be.
     fn ingest(&self, batches: Vec<SignalBatch>) -> impl Future<Output = PortResult<()>> + Send;
 }
 
 /// A batch from the bus, and the handle by which it is acknowledged.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Delivery {
-    /// The batch, shared between the consumers of an in-process bus. `Err` if it could not be decoded; the consumer then acknowledges it, counts it and continues.
+    /// The batch, shared between the consumers of an in-process bus. `Err` if it could not be
+    /// decoded; the consumer then acknowledges it, counts it and continues.
     pub batch: Result<std::sync::Arc<SignalBatch>, String>,
     /// Position in the stream. Pass it to `acknowledge`.
     pub sequence: u64,
@@ -114,15 +135,35 @@ pub struct Subscription {
 /// Durable, ordered delivery of telemetry, and a store for the latest value of each topic.
 pub trait Bus: Send + Sync {
     /// Publishes a batch once per `dedupe` key (within the bus's window). `Ok` MUST mean durable.
-    fn publish(&self, batch: &SignalBatch, dedupe: &Digest) -> impl Future<Output = PortResult<()>> + Send;
-    /// Returns up to `max` batches after the last acknowledged one, in order. Returns none if none arrives within `wait_ms`.
-    fn pull(&self, from: &Subscription, max: usize, wait_ms: u64) -> impl Future<Output = PortResult<Vec<Delivery>>> + Send;
-    /// Acknowledges all batches up to and including `sequence`. They MUST NOT be delivered to this consumer again.
-    fn acknowledge(&self, from: &Subscription, sequence: u64) -> impl Future<Output = PortResult<()>> + Send;
+    fn publish(
+        &self,
+        batch: &SignalBatch,
+        dedupe: &Digest,
+    ) -> impl Future<Output = PortResult<()>> + Send;
+    /// Returns up to `max` batches after the last acknowledged one, in order. Returns none if none
+    /// arrives within `wait_ms`.
+    fn pull(
+        &self,
+        from: &Subscription,
+        max: usize,
+        wait_ms: u64,
+    ) -> impl Future<Output = PortResult<Vec<Delivery>>> + Send;
+    /// Acknowledges all batches up to and including `sequence`. They MUST NOT be delivered to this
+    /// consumer again.
+    fn acknowledge(
+        &self,
+        from: &Subscription,
+        sequence: u64,
+    ) -> impl Future<Output = PortResult<()>> + Send;
     /// Replaces the value of a topic (`graph.east`, `incident.inc-1`).
     fn put(&self, topic: &str, value: Vec<u8>) -> impl Future<Output = PortResult<()>> + Send;
-    /// Returns the latest values of the topics that start with `prefix` and changed after revision `since`.
-    fn latest(&self, prefix: &str, since: u64) -> impl Future<Output = PortResult<Vec<TopicValue>>> + Send;
+    /// Returns the latest values of the topics that start with `prefix` and changed after revision
+    /// `since`.
+    fn latest(
+        &self,
+        prefix: &str,
+        since: u64,
+    ) -> impl Future<Output = PortResult<Vec<TopicValue>>> + Send;
 }
 
 /// The latest value of a topic.
@@ -144,7 +185,8 @@ pub struct DiagnosisContext {
     pub changes: Vec<ChangeEvent>,
     /// The measurements of each service, used to size remedies.
     pub readings: std::collections::BTreeMap<ServiceId, Readings>,
-    /// The event time of the diagnosis. If metrics are delayed, it is the latest time that they cover.
+    /// The event time of the diagnosis. If metrics are delayed, it is the latest time that they
+    /// cover.
     pub now: Timestamp,
     /// Outcomes of earlier diagnoses, used to calibrate the confidence.
     pub reliability: crate::calibration::Reliability,
@@ -167,7 +209,8 @@ pub struct Readings {
     pub cpu_utilization: Option<f64>,
     pub memory_request_bytes: Option<f64>,
     pub replicas_desired: Option<u32>,
-    /// The number of replicas before Picket scaled the service to zero. Set only while it is at zero.
+    /// The number of replicas before Picket scaled the service to zero. Set only while it is at
+    /// zero.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas_before_zero: Option<u32>,
     /// Requests per second now.
@@ -185,7 +228,8 @@ pub struct Readings {
     /// All containers, if a pod has more than one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub containers: Vec<ContainerReading>,
-    /// Memory limit of the newest pods according to telemetry. It differs from the workload's if the pods are mutated on creation.
+    /// Memory limit of the newest pods according to telemetry. It differs from the workload's if
+    /// the pods are mutated on creation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_limit_in_pods_bytes: Option<f64>,
     /// Maximum heap size of a managed runtime, regardless of current use.
@@ -197,11 +241,12 @@ pub struct Readings {
     pub last_writes: crate::foreign::LastWrites,
     #[serde(default)]
     pub receding: PeakRatios,
-    /// (pods with an exhausted connection pool, pods with a pool, the node if all exhausted pods share one).
+    /// (pods with an exhausted connection pool, pods with a pool, the node if all exhausted pods
+    /// share one).
     #[serde(default)]
     pub pools_full: Option<(u32, u32, Option<String>)>,
-    /// The time of the last report about the requests that the service handles, and the usual time between two reports in ms. Later
-    /// requests are not known yet.
+    /// The time of the last report about the requests that the service handles, and the usual time
+    /// between two reports in ms. Later requests are not known yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests_reported: Option<(Timestamp, i64)>,
 }
@@ -235,7 +280,8 @@ pub struct Autoscaler {
     pub max: u32,
 }
 
-/// Current values as a share of their peak in the last minute. A share below 1 means that the value is falling.
+/// Current values as a share of their peak in the last minute. A share below 1 means that the value
+/// is falling.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct PeakRatios {
     /// Share of requests that fail.
@@ -249,10 +295,15 @@ pub struct PeakRatios {
 /// Finds the cause of an incident.
 pub trait DiagnosticEngine: Send + Sync {
     /// MUST abstain rather than guess, and MUST cite evidence for its result (I12).
-    fn diagnose(&self, incident: &Incident, context: &DiagnosisContext) -> impl Future<Output = PortResult<Diagnosis>> + Send;
+    fn diagnose(
+        &self,
+        incident: &Incident,
+        context: &DiagnosisContext,
+    ) -> impl Future<Output = PortResult<Diagnosis>> + Send;
 }
 
-/// Checks a proposal in the agent, to explain a refusal early. It can only refuse; the coordinator makes the final decision.
+/// Checks a proposal in the agent, to explain a refusal early. It can only refuse; the coordinator
+/// makes the final decision.
 pub trait SafetyPolicyEngine: Send + Sync {
     /// Returns the violated rules. If there are none, the agent submits the proposal.
     fn check(&self, proposal: &Proposal, facts: &ClusterFacts, now: Timestamp) -> Vec<Violation>;
@@ -277,7 +328,10 @@ impl TargetSnapshot {
     /// Never: plain data.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        Digest::of(&serde_json::to_vec(&(&self.object, &self.resource_version, &self.content)).expect("plain data"))
+        Digest::of(
+            &serde_json::to_vec(&(&self.object, &self.resource_version, &self.content))
+                .expect("plain data"),
+        )
     }
 }
 
@@ -286,20 +340,30 @@ impl TargetSnapshot {
 pub enum Proof {
     /// The target carries the action's stamp.
     Effect(Receipt),
-    /// The fence was raised on exactly the version that the write required, so the write never landed and never will.
+    /// The fence was raised on exactly the version that the write required, so the write never
+    /// landed and never will.
     Absence,
-    /// The required version no longer exists, so the write cannot land any more. It is unknown whether it landed earlier.
+    /// The required version no longer exists, so the write cannot land any more. It is unknown
+    /// whether it landed earlier.
     Neither(String),
 }
 
 /// Carries out actions. It is the only component with write credentials.
 pub trait RemediationExecutor: Send + Sync {
-    /// Reads the target and checks that the work can be done: access, preconditions, a dry run. Changes nothing.
+    /// Reads the target and checks that the work can be done: access, preconditions, a dry run.
+    /// Changes nothing.
     fn prepare(&self, work: &Work) -> impl Future<Output = PortResult<TargetSnapshot>> + Send;
-    /// Writes the change, conditional on `before` and stamped with the action id and token. MUST NOT read the target again [M3]. After `Conflict` or `Timeout` the result is unknown; call `prove`.
-    fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp)
-    -> impl Future<Output = PortResult<Receipt>> + Send;
-    /// Proves effect by the stamp or absence by raising the fence on `before` [M1, M2, M4]. Writes nothing but the fence.
+    /// Writes the change, conditional on `before` and stamped with the action id and token. MUST
+    /// NOT read the target again [M3]. After `Conflict` or `Timeout` the result is unknown; call
+    /// `prove`.
+    fn execute(
+        &self,
+        claimed: &ClaimedAction,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> impl Future<Output = PortResult<Receipt>> + Send;
+    /// Proves effect by the stamp or absence by raising the fence on `before` [M1, M2, M4]. Writes
+    /// nothing but the fence.
     fn prove(
         &self,
         entry: &EntryId,
@@ -308,41 +372,66 @@ pub trait RemediationExecutor: Send + Sync {
         before: &TargetSnapshot,
         now: Timestamp,
     ) -> impl Future<Output = PortResult<Proof>> + Send;
-    /// Raises the fence of the work's target to at least `token`, whatever its current version, so that no write with a lower token can land. `Ok` MUST mean that a read confirmed the fence, or that the target is permanently gone. Idempotent.
-    fn fence(&self, work: &Work, token: FencingToken) -> impl Future<Output = PortResult<()>> + Send;
-    /// Raises the fences of all possible targets in the cluster to at least `token`, with the same guarantee as [`Self::fence`].
+    /// Raises the fence of the work's target to at least `token`, whatever its current version, so
+    /// that no write with a lower token can land. `Ok` MUST mean that a read confirmed the fence,
+    /// or that the target is permanently gone. Idempotent.
+    fn fence(
+        &self,
+        work: &Work,
+        token: FencingToken,
+    ) -> impl Future<Output = PortResult<()>> + Send;
+    /// Raises the fences of all possible targets in the cluster to at least `token`, with the same
+    /// guarantee as [`Self::fence`].
     fn fence_all(&self, token: FencingToken) -> impl Future<Output = PortResult<()>> + Send;
-    /// Cleans up what `prepare` created, such as a pull request, for work that will not be done. Succeeds if there is nothing to clean up, as with most executors.
+    /// Cleans up what `prepare` created, such as a pull request, for work that will not be done.
+    /// Succeeds if there is nothing to clean up, as with most executors.
     fn abandon(&self, _work: &Work) -> impl Future<Output = PortResult<()>> + Send {
         std::future::ready(Ok(()))
     }
 }
 
-/// Reads the cluster for the observer. It is separate from [`RemediationExecutor`] because the observer must never hold write credentials.
+/// Reads the cluster for the observer. It is separate from [`RemediationExecutor`] because the
+/// observer must never hold write credentials.
 pub trait ClusterReader: Send + Sync {
-    /// Reads the pod counts and labels of each service. The caller fills in `dependants` and `namespaces_touched` from the graph.
+    /// Reads the pod counts and labels of each service. The caller fills in `dependants` and
+    /// `namespaces_touched` from the graph.
     ///
-    /// `reserved` maps the entries that held a reservation before the call to their reserved pods. A desired pod that is not ready counts as disrupted by others, unless the rollout of such an entry explains it. `targets` are the services with open actions. They MUST be read now, not from a cache.
+    /// `reserved` maps the entries that held a reservation before the call to their reserved pods.
+    /// A desired pod that is not ready counts as disrupted by others, unless the rollout of such an
+    /// entry explains it. `targets` are the services with open actions. They MUST be read now, not
+    /// from a cache.
     fn read(
         &self,
         reserved: &std::collections::BTreeMap<EntryId, u32>,
         targets: &std::collections::BTreeSet<ServiceId>,
     ) -> impl Future<Output = PortResult<Vec<(ServiceId, crate::facts::ServiceFacts, Readings)>>> + Send;
-    /// Returns true if the receipt's change is visible in the cluster: immediately for a direct write, and after the sync for a commit. Also returns true if the credentials cannot read the object, so that the caller does not wait forever.
-    fn shows(&self, receipt: &crate::outcome::Receipt) -> impl Future<Output = PortResult<bool>> + Send;
-    /// Returns how far the last reading may lag behind the cluster; 0 if every reading queries the API.
+    /// Returns true if the receipt's change is visible in the cluster: immediately for a direct
+    /// write, and after the sync for a commit. Also returns true if the credentials cannot read the
+    /// object, so that the caller does not wait forever.
+    fn shows(
+        &self,
+        receipt: &crate::outcome::Receipt,
+    ) -> impl Future<Output = PortResult<bool>> + Send;
+    /// Returns how far the last reading may lag behind the cluster; 0 if every reading queries the
+    /// API.
     fn staleness_ms(&self) -> i64 {
         0
     }
-    /// Returns the problems that the cluster's API shows; `None` if they are not tracked or currently unknown.
-    fn problems(&self, _now: Timestamp) -> impl Future<Output = Option<Vec<ClusterProblem>>> + Send {
+    /// Returns the problems that the cluster's API shows; `None` if they are not tracked or
+    /// currently unknown.
+    fn problems(
+        &self,
+        _now: Timestamp,
+    ) -> impl Future<Output = Option<Vec<ClusterProblem>>> + Send {
         std::future::ready(None)
     }
-    /// Returns the names that identify each workload in telemetry; `None` if they are not tracked or not known yet.
+    /// Returns the names that identify each workload in telemetry; `None` if they are not tracked
+    /// or not known yet.
     fn names(&self) -> Option<Vec<WorkloadNames>> {
         None
     }
-    /// Returns the CPU and memory use of containers as telemetry; empty if the cluster does not measure it.
+    /// Returns the CPU and memory use of containers as telemetry; empty if the cluster does not
+    /// measure it.
     fn usage(&self) -> impl Future<Output = Vec<SignalBatch>> + Send {
         std::future::ready(Vec::new())
     }
@@ -351,13 +440,25 @@ pub trait ClusterReader: Send + Sync {
 /// A client of the coordinator. The connection determines the principal.
 pub trait Coordinator: Send + Sync {
     /// Submits a command. The same `request_id` MUST get the first answer again.
-    fn submit(&self, request_id: RequestId, command: Command) -> impl Future<Output = PortResult<Answer>> + Send;
+    fn submit(
+        &self,
+        request_id: RequestId,
+        command: Command,
+    ) -> impl Future<Output = PortResult<Answer>> + Send;
     /// Returns a summary of the state. The read is linearizable.
     fn status(&self) -> impl Future<Output = PortResult<CoordinatorStatus>> + Send;
-    /// Returns all open entries and up to `settled_max` of the newest ended ones. An entry has ended once it is terminal and, if it was claimed, fenced.
-    fn entries(&self, settled_max: usize) -> impl Future<Output = PortResult<Vec<LedgerEntry>>> + Send;
+    /// Returns all open entries and up to `settled_max` of the newest ended ones. An entry has
+    /// ended once it is terminal and, if it was claimed, fenced.
+    fn entries(
+        &self,
+        settled_max: usize,
+    ) -> impl Future<Output = PortResult<Vec<LedgerEntry>>> + Send;
     /// Returns the changes after `revision`. Waits up to `wait_ms` for the first.
-    fn watch(&self, revision: u64, wait_ms: u64) -> impl Future<Output = PortResult<WatchPage>> + Send;
+    fn watch(
+        &self,
+        revision: u64,
+        wait_ms: u64,
+    ) -> impl Future<Output = PortResult<WatchPage>> + Send;
     /// Returns the coordinator's time. Pass the newest known `revision` to keep the response small.
     fn now(&self, revision: u64) -> impl Future<Output = PortResult<Timestamp>> + Send {
         async move {
@@ -371,11 +472,17 @@ pub trait Coordinator: Send + Sync {
 
 /// Turns texts into vectors.
 pub trait Embedder: Send + Sync {
-    /// Returns one [`Embedding`] per text, in order. Deterministic. Both parts MUST come from a single pass of the model, because queries wait for it. Punctuation and the model's special tokens MUST NOT be included.
+    /// Returns one [`Embedding`] per text, in order. Deterministic. Both parts MUST come from a
+    /// single pass of the model, because queries wait for it. Punctuation and the model's special
+    /// tokens MUST NOT be included.
     fn embed_tokens(&self, texts: &[String]) -> PortResult<Vec<Embedding>>;
     /// Returns one unit vector of [`Embedder::dimension`] entries per text, in order.
     fn embed(&self, texts: &[String]) -> PortResult<Vec<Vec<f32>>> {
-        Ok(self.embed_tokens(texts)?.into_iter().map(|embedding| embedding.whole).collect())
+        Ok(self
+            .embed_tokens(texts)?
+            .into_iter()
+            .map(|embedding| embedding.whole)
+            .collect())
     }
     /// Length of a vector.
     fn dimension(&self) -> usize;
@@ -392,7 +499,8 @@ pub struct Embedding {
 
 /// Scores the relevance of passages by reading each together with the query.
 pub trait PairScorer: Send + Sync {
-    /// Returns one finite score per passage, in order. Higher is better, and the scale depends on the scorer. Deterministic.
+    /// Returns one finite score per passage, in order. Higher is better, and the scale depends on
+    /// the scorer. Deterministic.
     fn score(&self, query: &str, passages: &[&str]) -> PortResult<Vec<f32>>;
 }
 
@@ -404,8 +512,14 @@ pub trait ModelClient: Send + Sync {
     fn model(&self) -> &str;
     /// Starts a call without blocking. Does nothing if a call with this key exists.
     fn begin(&self, key: &Digest, request: ModelRequest);
-    /// Returns the reply, or `None` if it does not arrive within `wait_ms`. After the call's deadline a reply MUST exist (`TimedOut` if the server did not respond), and it MUST NOT change. An unknown or expired key yields `Unavailable`.
-    fn collect(&self, key: &Digest, wait_ms: u64) -> impl Future<Output = Option<ModelReply>> + Send;
+    /// Returns the reply, or `None` if it does not arrive within `wait_ms`. After the call's
+    /// deadline a reply MUST exist (`TimedOut` if the server did not respond), and it MUST NOT
+    /// change. An unknown or expired key yields `Unavailable`.
+    fn collect(
+        &self,
+        key: &Digest,
+        wait_ms: u64,
+    ) -> impl Future<Output = Option<ModelReply>> + Send;
 }
 
 /// Append-only, hash-chained record.
@@ -413,7 +527,11 @@ pub trait AuditLog: Send + Sync {
     /// Appends. `Ok` MUST mean durable (I8).
     fn append(&self, entry: AuditEntry) -> impl Future<Output = PortResult<AuditRecord>> + Send;
     /// Returns at most `max` records, starting at `from_seq`.
-    fn read(&self, from_seq: u64, max: usize) -> impl Future<Output = PortResult<Vec<AuditRecord>>> + Send;
+    fn read(
+        &self,
+        from_seq: u64,
+        max: usize,
+    ) -> impl Future<Output = PortResult<Vec<AuditRecord>>> + Send;
 }
 
 /// Publishes the health of this component (`crate::parts`).
@@ -425,7 +543,8 @@ pub trait WorkReporter: Send + Sync {
 /// Reports one step for several parts that share a process.
 impl<R: WorkReporter> WorkReporter for Vec<R> {
     fn record_step(&self, outcome: Result<(), &PortError>) {
-        self.iter().for_each(|reporter| reporter.record_step(outcome));
+        self.iter()
+            .for_each(|reporter| reporter.record_step(outcome));
     }
 }
 
@@ -447,17 +566,34 @@ pub struct OuterGrant {
     pub fence: Option<u64>,
 }
 
-/// A lock that a site's other automation respects too (etcd, Redis). It adds to the ledger's leases and never replaces them.
+/// A lock that a site's other automation respects too (etcd, Redis). It adds to the ledger's leases
+/// and never replaces them.
 ///
-/// A holder name MUST be unique to one lock request in one run of a process. After an `Err`, the call may or may not have taken effect. Retry it to find out; [`OuterLock::remaining_ms`] never assumes that it did.
+/// A holder name MUST be unique to one lock request in one run of a process. After an `Err`, the
+/// call may or may not have taken effect. Retry it to find out; [`OuterLock::remaining_ms`] never
+/// assumes that it did.
 pub trait OuterLock: Send + Sync {
-    /// Locks the scope for `ttl_ms`. Returns `Ok(None)` immediately if another holder has it. A repeated call by the same holder MUST extend and return the same grant.
-    fn acquire(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> impl Future<Output = PortResult<Option<OuterGrant>>> + Send;
-    /// Extends the lock to `ttl_ms` from now. Returns `Ok(false)` if the lock was lost, and MUST NOT acquire it again.
-    fn renew(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> impl Future<Output = PortResult<bool>> + Send;
+    /// Locks the scope for `ttl_ms`. Returns `Ok(None)` immediately if another holder has it. A
+    /// repeated call by the same holder MUST extend and return the same grant.
+    fn acquire(
+        &self,
+        scope: &Scope,
+        holder: &str,
+        ttl_ms: u64,
+    ) -> impl Future<Output = PortResult<Option<OuterGrant>>> + Send;
+    /// Extends the lock to `ttl_ms` from now. Returns `Ok(false)` if the lock was lost, and MUST
+    /// NOT acquire it again.
+    fn renew(
+        &self,
+        scope: &Scope,
+        holder: &str,
+        ttl_ms: u64,
+    ) -> impl Future<Output = PortResult<bool>> + Send;
     /// Releases the lock. MUST NOT affect another holder's lock. Succeeds if the lock is not held.
     fn release(&self, scope: &Scope, holder: &str) -> impl Future<Output = PortResult<()>> + Send;
-    /// Returns how long `holder` can still rely on the lock, in real time: the TTL counted from when the last confirmed request was *sent*, minus clock drift. Contacts no server. Returns 0 if the lock was not acquired through this object, was lost or has expired.
+    /// Returns how long `holder` can still rely on the lock, in real time: the TTL counted from
+    /// when the last confirmed request was *sent*, minus clock drift. Contacts no server. Returns 0
+    /// if the lock was not acquired through this object, was lost or has expired.
     fn remaining_ms(&self, scope: &Scope, holder: &str) -> u64;
 }
 
@@ -489,12 +625,28 @@ impl JournalEntry {
 
 impl From<JournalEntry> for JournaledAct {
     fn from(entry: JournalEntry) -> Self {
-        let JournalEntry { claim, work, proposal, cost_pods, token, report, .. } = entry;
-        Self { claim, work, proposal, cost_pods, token, report }
+        let JournalEntry {
+            claim,
+            work,
+            proposal,
+            cost_pods,
+            token,
+            report,
+            ..
+        } = entry;
+        Self {
+            claim,
+            work,
+            proposal,
+            cost_pods,
+            token,
+            report,
+        }
     }
 }
 
-/// The actuator's durable record of pending actions and of the highest token of each scope. Completed actions stay in it until a backup of the ledger covers them.
+/// The actuator's durable record of pending actions and of the highest token of each scope.
+/// Completed actions stay in it until a backup of the ledger covers them.
 pub trait Journal: Send + Sync {
     /// Records an entry. `Ok` MUST mean durable.
     fn write(&self, entry: &JournalEntry) -> impl Future<Output = PortResult<()>> + Send;
@@ -502,6 +654,11 @@ pub trait Journal: Send + Sync {
     fn open_entries(&self) -> impl Future<Output = PortResult<Vec<JournalEntry>>> + Send;
     /// Removes an entry. Succeeds if it does not exist.
     fn forget(&self, entry: &EntryId) -> impl Future<Output = PortResult<()>> + Send;
-    /// Raises the high-water mark of a scope, durably. `Ok(false)` when a higher token was seen before: the permit is old.
-    fn raise(&self, scope: &Scope, token: FencingToken) -> impl Future<Output = PortResult<bool>> + Send;
+    /// Raises the high-water mark of a scope, durably. `Ok(false)` when a higher token was seen
+    /// before: the permit is old.
+    fn raise(
+        &self,
+        scope: &Scope,
+        token: FencingToken,
+    ) -> impl Future<Output = PortResult<bool>> + Send;
 }

@@ -37,7 +37,11 @@ impl PostMortem {
     #[must_use]
     pub fn topic(service: &ServiceId, cause: Cause, remedy: RemediationKind) -> String {
         let digest = Digest::of(format!("{service}|{cause}|{remedy}").as_bytes());
-        format!("{}{}", Self::TOPIC_PREFIX, digest.0.get(..16).unwrap_or(&digest.0))
+        format!(
+            "{}{}",
+            Self::TOPIC_PREFIX,
+            digest.0.get(..16).unwrap_or(&digest.0)
+        )
     }
 
     /// Returns true if the record is about this service, cause and remedy.
@@ -50,8 +54,16 @@ impl PostMortem {
     #[must_use]
     pub fn after(self, before: Option<&Self>) -> Self {
         let (times, failures) = before.map_or((0, 0), |b| (b.times, b.failures_in_a_row));
-        let failures_in_a_row = if self.recovered { 0 } else { failures.saturating_add(1) };
-        Self { times: times.saturating_add(1), failures_in_a_row, ..self }
+        let failures_in_a_row = if self.recovered {
+            0
+        } else {
+            failures.saturating_add(1)
+        };
+        Self {
+            times: times.saturating_add(1),
+            failures_in_a_row,
+            ..self
+        }
     }
 }
 
@@ -78,7 +90,11 @@ mod tests {
         assert_eq!((second.times, second.failures_in_a_row), (2, 2));
         let third = one(true).after(Some(&second));
         assert_eq!((third.times, third.failures_in_a_row), (3, 0));
-        assert!(third.is_about(&service, Cause::StuckProcess, RemediationKind::RolloutRestart));
+        assert!(third.is_about(
+            &service,
+            Cause::StuckProcess,
+            RemediationKind::RolloutRestart
+        ));
         let topic = |cause| PostMortem::topic(&service, cause, RemediationKind::RolloutRestart);
         assert_ne!(topic(Cause::StuckProcess), topic(Cause::MemoryLeak));
     }

@@ -8,30 +8,36 @@ use serde::{Deserialize, Serialize};
 /// Maximum factor by which one action may increase a memory limit, a request or a volume.
 pub const GROWTH_MAX: f64 = 4.0;
 
-/// Minimum memory in which a container can start. A smaller value indicates a wrong unit: `500m` is half a byte.
+/// Minimum memory in which a container can start. A smaller value indicates a wrong unit: `500m` is
+/// half a byte.
 pub const MEMORY_MIN_BYTES: u64 = 4 << 20;
 
 /// A condition without which the action would have no effect, or an unintended one.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Precondition {
-    /// No other rollout is in progress. Otherwise pods would be replaced twice, and the outcome could not be attributed.
+    /// No other rollout is in progress. Otherwise pods would be replaced twice, and the outcome
+    /// could not be attributed.
     NoForeignRollout,
     /// No autoscaler controls the replicas. It would revert the change.
     NotAutoscaled,
     /// The autoscaler targets this workload.
     ScalesTheService,
-    /// No value grows by more than a factor of [`GROWTH_MAX`]. A larger step is unnecessary and may indicate a wrong unit.
+    /// No value grows by more than a factor of [`GROWTH_MAX`]. A larger step is unnecessary and may
+    /// indicate a wrong unit.
     NoGreatLeap,
-    /// The change fits the namespace's quotas and LimitRanges. Otherwise the API would accept it but reject the new pods.
+    /// The change fits the namespace's quotas and LimitRanges. Otherwise the API would accept it
+    /// but reject the new pods.
     WithinQuota,
     /// cert-manager issued the Secret. Other issuers ignore the renewal annotation.
     IssuedByCertManager,
     /// The Deployment is not paused. Otherwise the change would reach no pod.
     NotPaused,
-    /// No VerticalPodAutoscaler controls the container's requests and limits. It would revert the change.
+    /// No VerticalPodAutoscaler controls the container's requests and limits. It would revert the
+    /// change.
     ResourcesNotAutoscaled,
-    /// No webhook overrides the template's values. Otherwise the action would only restart the pods.
+    /// No webhook overrides the template's values. Otherwise the action would only restart the
+    /// pods.
     ReachesPods,
     /// No other controller manages the autoscaler's bounds. It would revert the change.
     BoundsNotManaged,
@@ -45,7 +51,11 @@ impl RemediationKind {
     #[must_use]
     pub const fn preconditions(self) -> &'static [Precondition] {
         match self {
-            Self::RolloutRestart => &[Precondition::NotPaused, Precondition::NoForeignRollout, Precondition::WithinQuota],
+            Self::RolloutRestart => &[
+                Precondition::NotPaused,
+                Precondition::NoForeignRollout,
+                Precondition::WithinQuota,
+            ],
             Self::SetMemoryLimit | Self::SetResources => &[
                 Precondition::NotPaused,
                 Precondition::NoForeignRollout,
@@ -57,7 +67,10 @@ impl RemediationKind {
             // The dry run checks whether the storage class allows expansion.
             Self::ExpandVolume => &[Precondition::Bound, Precondition::NoGreatLeap],
             Self::Scale => &[Precondition::NotAutoscaled, Precondition::WithinQuota],
-            Self::SetReplicaBounds => &[Precondition::ScalesTheService, Precondition::BoundsNotManaged],
+            Self::SetReplicaBounds => &[
+                Precondition::ScalesTheService,
+                Precondition::BoundsNotManaged,
+            ],
             Self::RenewCertificate => &[Precondition::IssuedByCertManager],
             // A rollback is the remedy for a rollout that does not finish, and ends it.
             Self::Rollback => &[Precondition::NotPaused],

@@ -3,9 +3,20 @@
 
 use serde_json::Value;
 
-const BINARY: [(&str, u64); 5] = [("Pi", 1 << 50), ("Ti", 1 << 40), ("Gi", 1 << 30), ("Mi", 1 << 20), ("Ki", 1 << 10)];
-const DECIMAL: [(&str, u64); 5] =
-    [("P", 1_000_000_000_000_000), ("T", 1_000_000_000_000), ("G", 1_000_000_000), ("M", 1_000_000), ("k", 1000)];
+const BINARY: [(&str, u64); 5] = [
+    ("Pi", 1 << 50),
+    ("Ti", 1 << 40),
+    ("Gi", 1 << 30),
+    ("Mi", 1 << 20),
+    ("Ki", 1 << 10),
+];
+const DECIMAL: [(&str, u64); 5] = [
+    ("P", 1_000_000_000_000_000),
+    ("T", 1_000_000_000_000),
+    ("G", 1_000_000_000),
+    ("M", 1_000_000),
+    ("k", 1000),
+];
 
 /// Formats a number of bytes with the largest binary suffix that leaves no remainder, or else the
 /// largest decimal one.
@@ -13,28 +24,47 @@ const DECIMAL: [(&str, u64); 5] =
 pub fn bytes(value: u64) -> String {
     let mut units = BINARY.iter().chain(&DECIMAL);
     let unit = units.find(|(_, unit)| value > 0 && value.is_multiple_of(*unit));
-    unit.map_or_else(|| value.to_string(), |(suffix, unit)| format!("{}{suffix}", value / unit))
+    unit.map_or_else(
+        || value.to_string(),
+        |(suffix, unit)| format!("{}{suffix}", value / unit),
+    )
 }
 
 /// Formats thousandths of a core.
 #[must_use]
 pub fn millicores(value: u64) -> String {
-    if value.is_multiple_of(1000) { (value / 1000).to_string() } else { format!("{value}m") }
+    if value.is_multiple_of(1000) {
+        (value / 1000).to_string()
+    } else {
+        format!("{value}m")
+    }
 }
 
 /// Parses a quantity as a plain number (bytes, cores). `None` if the text is not a quantity.
 #[must_use]
 pub fn parse(text: &str) -> Option<f64> {
-    let end = text.find(|c: char| !(c.is_ascii_digit() || matches!(c, '.' | '+' | '-'))).unwrap_or(text.len());
+    let end = text
+        .find(|c: char| !(c.is_ascii_digit() || matches!(c, '.' | '+' | '-')))
+        .unwrap_or(text.len());
     let (number, suffix) = text.split_at(end);
     let factor = match suffix {
         "" => 1.0,
         "n" => 1e-9,
         "u" => 1e-6,
         "m" => 1e-3,
-        _ => match BINARY.iter().chain(&DECIMAL).find(|(known, _)| *known == suffix) {
+        _ => match BINARY
+            .iter()
+            .chain(&DECIMAL)
+            .find(|(known, _)| *known == suffix)
+        {
             Some((_, unit)) => *unit as f64,
-            None => 10f64.powi(suffix.strip_prefix(['e', 'E'])?.parse().ok().filter(|e: &i32| e.abs() < 100)?),
+            None => 10f64.powi(
+                suffix
+                    .strip_prefix(['e', 'E'])?
+                    .parse()
+                    .ok()
+                    .filter(|e: &i32| e.abs() < 100)?,
+            ),
         },
     };
     Some(number.parse::<f64>().ok()? * factor)
@@ -67,9 +97,21 @@ mod tests {
             assert_eq!(bytes(value), text);
             assert_eq!(parse(text), Some(value as f64));
         }
-        assert_eq!((millicores(1500), millicores(2000)), ("1500m".to_owned(), "2".to_owned()));
-        assert_eq!((parse("250m"), parse("1e3"), parse("1.5Gi")), (Some(0.25), Some(1000.0), Some(1.5 * (1u64 << 30) as f64)));
-        assert_eq!((of(&"250m".into()), of(&2.into()), of(&Value::Null)), (Some(0.25), Some(2.0), None));
-        assert_eq!((parse("lots"), parse("1e999999999"), parse("")), (None, None, None));
+        assert_eq!(
+            (millicores(1500), millicores(2000)),
+            ("1500m".to_owned(), "2".to_owned())
+        );
+        assert_eq!(
+            (parse("250m"), parse("1e3"), parse("1.5Gi")),
+            (Some(0.25), Some(1000.0), Some(1.5 * (1u64 << 30) as f64))
+        );
+        assert_eq!(
+            (of(&"250m".into()), of(&2.into()), of(&Value::Null)),
+            (Some(0.25), Some(2.0), None)
+        );
+        assert_eq!(
+            (parse("lots"), parse("1e999999999"), parse("")),
+            (None, None, None)
+        );
     }
 }

@@ -14,7 +14,10 @@ pub fn policy_name(service: &str) -> String {
 /// too needs an admin policy.
 #[must_use]
 pub fn closed_spec(pod_labels: &Value) -> Value {
-    let dns = [json!({"protocol": "UDP", "port": 53}), json!({"protocol": "TCP", "port": 53})];
+    let dns = [
+        json!({"protocol": "UDP", "port": 53}),
+        json!({"protocol": "TCP", "port": 53}),
+    ];
     json!({
         "podSelector": {"matchLabels": pod_labels},
         "policyTypes": ["Ingress", "Egress"],

@@ -10,7 +10,8 @@ use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A claim from an actuator's journal. The restored ledger may not contain it, or may show it as open.
+/// A claim from an actuator's journal. The restored ledger may not contain it, or may show it as
+/// open.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct JournaledAct {
     /// The claim as sent to the coordinator before the restore.
@@ -39,7 +40,8 @@ pub struct RestoreView {
     pub fences_missing: Vec<ClusterName>,
     /// Clusters whose journal was neither uploaded nor waived.
     pub journals_missing: Vec<ClusterName>,
-    /// Journaled actions whose claims are missing from the backup. They are now Indeterminate, and an operator should review them before the release.
+    /// Journaled actions whose claims are missing from the backup. They are now Indeterminate, and
+    /// an operator should review them before the release.
     pub unknown_acts: Vec<EntryId>,
     /// Total number of such actions. `unknown_acts` lists only the first ones.
     pub unknown_acts_total: u64,

@@ -18,7 +18,8 @@ use std::collections::BTreeMap;
 pub const RULES_BYTES_MAX: usize = 16 << 10;
 const DAY_MS: i64 = 86_400_000;
 
-/// The input of the user's rules. It is stored with the entry, so that it can be replayed against other rules.
+/// The input of the user's rules. It is stored with the entry, so that it can be replayed against
+/// other rules.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RuleQuestion {
     pub agent: AgentKind,
@@ -68,7 +69,10 @@ impl RuleQuestion {
         facts: Option<&ServiceFacts>,
         at: Timestamp,
     ) -> Self {
-        let Action { service, remediation } = &proposal.action;
+        let Action {
+            service,
+            remediation,
+        } = &proposal.action;
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         Self {
             agent: proposal.agent,
@@ -118,7 +122,8 @@ pub struct RuleAnswer {
     pub policy_version: u64,
     /// True if the rules permit the action and no evaluation failed.
     pub allowed: bool,
-    /// The rules that decided: those that forbid, or else those that permit; none when no rule permits.
+    /// The rules that decided: those that forbid, or else those that permit; none when no rule
+    /// permits.
     pub by: Vec<String>,
     /// Evaluation errors. Any error denies the action.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -171,7 +176,10 @@ mod tests {
             confidence: 0.9,
             services_degraded: 1,
             symptoms: vec![],
-            action: Action { service: ServiceId::new("east", "shop", "cart"), remediation: Remediation::RolloutRestart },
+            action: Action {
+                service: ServiceId::new("east", "shop", "cart"),
+                remediation: Remediation::RolloutRestart,
+            },
             evidence_echo: Timestamp(0),
             replay: false,
             monthly_saving_usd: None,
@@ -180,7 +188,18 @@ mod tests {
         // 2026-11-28T01:04:03Z, a Saturday.
         let at = Timestamp(1_795_827_843_000);
         let question = RuleQuestion::about(&proposal, Severity::Three, Phase::Assist, 1, None, at);
-        assert_eq!((question.hour(), question.weekday(), question.is_reversible()), (1, 6, false));
-        assert_eq!((question.tier, question.dependants), (1, u32::MAX), "missing facts count as the worst case");
+        assert_eq!(
+            (
+                question.hour(),
+                question.weekday(),
+                question.is_reversible()
+            ),
+            (1, 6, false)
+        );
+        assert_eq!(
+            (question.tier, question.dependants),
+            (1, u32::MAX),
+            "missing facts count as the worst case"
+        );
     }
 }

@@ -5,8 +5,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The unit of mutual exclusion. One command can lease several scopes, in sorted order. JSON represents a scope as a string, so it can be a map key.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+/// The unit of mutual exclusion. One command can lease several scopes, in sorted order. JSON
+/// represents a scope as a string, so it can be a map key.
+#[derive(
+    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[schemars(with = "String")]
 #[serde(try_from = "String", into = "String")]
 pub enum Scope {
@@ -46,10 +49,17 @@ impl TryFrom<String> for Scope {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        let bad = || format!("`{text}` is not a scope: expected ns:CLUSTER/NAMESPACE, cluster:CLUSTER or ext:SYSTEM/ID");
+        let bad = || {
+            format!(
+                "`{text}` is not a scope: expected ns:CLUSTER/NAMESPACE, cluster:CLUSTER or \
+                 ext:SYSTEM/ID"
+            )
+        };
         let (kind, rest) = text.split_once(':').ok_or_else(bad)?;
         match (kind, rest.split_once('/')) {
-            ("ns", Some((cluster, namespace))) => Ok(Self::Namespace(cluster.into(), namespace.to_owned())),
+            ("ns", Some((cluster, namespace))) => {
+                Ok(Self::Namespace(cluster.into(), namespace.to_owned()))
+            }
             ("ext", Some((system, id))) => Ok(Self::External(system.to_owned(), id.to_owned())),
             ("cluster", None) => Ok(Self::Cluster(rest.into())),
             _ => Err(bad()),
@@ -58,7 +68,20 @@ impl TryFrom<String> for Scope {
 }
 
 /// A fencing token: `restore_epoch << 40 | counter`. The tokens of a scope strictly increase (I2).
-#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Copy,
+    Clone,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+)]
 #[serde(transparent)]
 pub struct FencingToken(pub u64);
 

@@ -63,6 +63,9 @@ mod tests {
         let secret = Secret::new("xoxb-very-secret");
         assert_eq!(format!("{secret:?}"), "(hidden)");
         assert_eq!(serde_json::to_string(&secret).unwrap(), "\"(hidden)\"");
-        assert_eq!((format!("{:?}", Secret::default()).as_str(), secret.expose()), ("(none)", "xoxb-very-secret"));
+        assert_eq!(
+            (format!("{:?}", Secret::default()).as_str(), secret.expose()),
+            ("(none)", "xoxb-very-secret")
+        );
     }
 }

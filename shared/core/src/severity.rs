@@ -37,7 +37,11 @@ impl Severity {
     /// Returns the more severe of the two.
     #[must_use]
     pub fn more_severe(self, other: Self) -> Self {
-        if self.number() <= other.number() { self } else { other }
+        if self.number() <= other.number() {
+            self
+        } else {
+            other
+        }
     }
 }
 
@@ -94,11 +98,17 @@ pub const fn has_impact(symptom: Symptom) -> bool {
 ///
 /// Without facts the service counts as tier 1, because an unknown service may be important.
 #[must_use]
-pub fn severity(symptoms: &[Symptom], services_degraded: usize, facts: Option<&ServiceFacts>) -> Severity {
+pub fn severity(
+    symptoms: &[Symptom],
+    services_degraded: usize,
+    facts: Option<&ServiceFacts>,
+) -> Severity {
     let impact = symptoms.iter().copied().any(has_impact);
     let tier = facts.map_or(1, |f| f.tier);
-    let down = facts
-        .is_some_and(|f| (f.total > 0 && f.ready == 0) || (f.error_budget_burn.is_finite() && f.error_budget_burn >= OUTAGE_BURN_RATE));
+    let down = facts.is_some_and(|f| {
+        (f.total > 0 && f.ready == 0)
+            || (f.error_budget_burn.is_finite() && f.error_budget_burn >= OUTAGE_BURN_RATE)
+    });
     if !impact && !down {
         return Severity::Four;
     }
@@ -115,20 +125,48 @@ mod tests {
     use super::*;
 
     fn facts(tier: u8, ready: u32, burn: f64) -> ServiceFacts {
-        ServiceFacts { tier, ready, total: 3, desired: 3, error_budget_burn: burn, ..ServiceFacts::default() }
+        ServiceFacts {
+            tier,
+            ready,
+            total: 3,
+            desired: 3,
+            error_budget_burn: burn,
+            ..ServiceFacts::default()
+        }
     }
 
     #[test]
     fn grades_follow_the_table() {
         let latency = [Symptom::LatencyHigh];
-        assert_eq!(severity(&latency, 1, Some(&facts(1, 0, 0.0))), Severity::One);
-        assert_eq!(severity(&latency, 1, Some(&facts(1, 3, 20.0))), Severity::One);
-        assert_eq!(severity(&latency, 1, Some(&facts(1, 3, 1.0))), Severity::Two);
-        assert_eq!(severity(&latency, 3, Some(&facts(2, 3, 1.0))), Severity::Two);
-        assert_eq!(severity(&latency, 1, Some(&facts(2, 3, 1.0))), Severity::Three);
-        assert_eq!(severity(&[Symptom::DiskFilling], 1, Some(&facts(1, 3, 0.0))), Severity::Four);
+        assert_eq!(
+            severity(&latency, 1, Some(&facts(1, 0, 0.0))),
+            Severity::One
+        );
+        assert_eq!(
+            severity(&latency, 1, Some(&facts(1, 3, 20.0))),
+            Severity::One
+        );
+        assert_eq!(
+            severity(&latency, 1, Some(&facts(1, 3, 1.0))),
+            Severity::Two
+        );
+        assert_eq!(
+            severity(&latency, 3, Some(&facts(2, 3, 1.0))),
+            Severity::Two
+        );
+        assert_eq!(
+            severity(&latency, 1, Some(&facts(2, 3, 1.0))),
+            Severity::Three
+        );
+        assert_eq!(
+            severity(&[Symptom::DiskFilling], 1, Some(&facts(1, 3, 0.0))),
+            Severity::Four
+        );
         assert_eq!(severity(&latency, 1, None), Severity::Two);
-        assert_eq!(severity(&latency, 1, Some(&facts(2, 3, f64::NAN))), Severity::Three);
+        assert_eq!(
+            severity(&latency, 1, Some(&facts(2, 3, f64::NAN))),
+            Severity::Three
+        );
     }
 
     #[test]

@@ -55,24 +55,41 @@ impl SignalBatch {
     #[must_use]
     pub fn subject(&self) -> String {
         let root = if self.replay { "replay" } else { "telemetry" };
-        format!("{root}.{}.{}.{}", clean_token(self.cluster.as_str()), clean_token(&self.namespace), self.kind.as_str())
+        format!(
+            "{root}.{}.{}.{}",
+            clean_token(self.cluster.as_str()),
+            clean_token(&self.namespace),
+            self.kind.as_str()
+        )
     }
 }
 
-/// Makes text safe as one token of a NATS subject: letters, digits, `-` and `_`; everything else becomes `_`.
+/// Makes text safe as one token of a NATS subject: letters, digits, `-` and `_`; everything else
+/// becomes `_`.
 #[must_use]
 pub fn clean_token(text: &str) -> String {
     if text.is_empty() {
         return "_".to_owned();
     }
-    text.chars().take(63).map(|c| if c.is_ascii_alphanumeric() || c == '-' || c == '_' { c } else { '_' }).collect()
+    text.chars()
+        .take(63)
+        .map(|c| {
+            if c.is_ascii_alphanumeric() || c == '-' || c == '_' {
+                c
+            } else {
+                '_'
+            }
+        })
+        .collect()
 }
 
-/// Where a signal comes from. Attributes that have a field of their own are not repeated in `attributes`.
+/// Where a signal comes from. Attributes that have a field of their own are not repeated in
+/// `attributes`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Resource {
-    /// The service: cluster from the credential, namespace `k8s.namespace.name` (or `service.namespace`), name
-    /// `service.name`, else the workload's. Its name is empty when the sender named none.
+    /// The service: cluster from the credential, namespace `k8s.namespace.name` (or
+    /// `service.namespace`), name `service.name`, else the workload's. Its name is empty when the
+    /// sender named none.
     pub service: ServiceId,
     /// `k8s.pod.name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -88,7 +105,8 @@ pub struct Resource {
     pub attributes: SharedAttributes,
 }
 
-/// The attributes of a resource. Clones share them until one of the clones is changed, because a sender's many signals have the same ones.
+/// The attributes of a resource. Clones share them until one of the clones is changed, because a
+/// sender's many signals have the same ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct SharedAttributes(Arc<BTreeMap<String, String>>);
@@ -175,7 +193,8 @@ impl Signal {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MetricPoint {
     pub resource: Resource,
-    /// OpenTelemetry name, in the collector's spelling (`k8s.container.restarts`); the gateway maps the semantic conventions' other spelling to it.
+    /// OpenTelemetry name, in the collector's spelling (`k8s.container.restarts`); the gateway maps
+    /// the semantic conventions' other spelling to it.
     pub name: String,
     /// UCUM unit, as sent.
     pub unit: String,
@@ -197,7 +216,8 @@ pub enum Temporality {
     Cumulative,
 }
 
-/// A measurement. Exponential histograms arrive as explicit ones (the gateway converts their bounds).
+/// A measurement. Exponential histograms arrive as explicit ones (the gateway converts their
+/// bounds).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum MetricValue {
@@ -318,8 +338,13 @@ mod tests {
 
     #[test]
     fn subject_tokens_are_cleaned() {
-        let batch =
-            SignalBatch { cluster: "a.b>".into(), namespace: "shop *".into(), kind: SignalKind::Logs, replay: false, signals: vec![] };
+        let batch = SignalBatch {
+            cluster: "a.b>".into(),
+            namespace: "shop *".into(),
+            kind: SignalKind::Logs,
+            replay: false,
+            signals: vec![],
+        };
         assert_eq!(batch.subject(), "telemetry.a_b_.shop__.logs");
         assert_eq!(clean_token(""), "_");
     }

@@ -12,8 +12,22 @@ pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// A point in time: milliseconds since the Unix epoch.
 ///
-/// Each use documents its clock: event time for telemetry, or the coordinator's replicated clock for everything that safety depends on.
-#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+/// Each use documents its clock: event time for telemetry, or the coordinator's replicated clock
+/// for everything that safety depends on.
+#[derive(
+    Copy,
+    Clone,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+)]
 #[serde(transparent)]
 pub struct Timestamp(pub i64);
 
@@ -30,26 +44,41 @@ impl Timestamp {
         self.0.saturating_sub(earlier.0)
     }
 
-    /// Parses RFC 3339, or a date and time without an offset, which is read as UTC. Drops digits below a millisecond.
+    /// Parses RFC 3339, or a date and time without an offset, which is read as UTC. Drops digits
+    /// below a millisecond.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let pieces = Pieces::parse(text.trim()).ok()?;
         let offset = pieces.to_numeric_offset().unwrap_or(Offset::UTC);
-        let time = offset.to_timestamp(pieces.date().to_datetime(pieces.time()?)).ok()?;
+        let time = offset
+            .to_timestamp(pieces.date().to_datetime(pieces.time()?))
+            .ok()?;
         Some(Self(time.as_millisecond()))
     }
 
-    /// Formats the time with whole seconds, as in `2026-07-01T10:15:00Z`. Saturates at the years -9999 and 9999.
+    /// Formats the time with whole seconds, as in `2026-07-01T10:15:00Z`. Saturates at the years
+    /// -9999 and 9999.
     #[must_use]
     pub fn to_rfc3339(self) -> String {
-        let limit = if self.0 < 0 { jiff::Timestamp::MIN } else { jiff::Timestamp::MAX };
-        jiff::Timestamp::from_second(self.0.div_euclid(1000)).unwrap_or(limit).to_string()
+        let limit = if self.0 < 0 {
+            jiff::Timestamp::MIN
+        } else {
+            jiff::Timestamp::MAX
+        };
+        jiff::Timestamp::from_second(self.0.div_euclid(1000))
+            .unwrap_or(limit)
+            .to_string()
     }
 }
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{:03}", self.0.div_euclid(1000), self.0.rem_euclid(1000))
+        write!(
+            f,
+            "{}.{:03}",
+            self.0.div_euclid(1000),
+            self.0.rem_euclid(1000)
+        )
     }
 }
 
@@ -59,7 +88,10 @@ mod tests {
 
     #[test]
     fn formats_whole_seconds() {
-        assert_eq!(Timestamp(951_827_696_999).to_rfc3339(), "2000-02-29T12:34:56Z");
+        assert_eq!(
+            Timestamp(951_827_696_999).to_rfc3339(),
+            "2000-02-29T12:34:56Z"
+        );
         assert!(Timestamp(i64::MAX).to_rfc3339().starts_with("9999-"));
     }
 

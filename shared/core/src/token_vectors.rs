@@ -28,7 +28,12 @@ impl TokenVectors {
     /// Creates an empty collection for vectors with `dimension` entries.
     #[must_use]
     pub const fn new(dimension: usize) -> Self {
-        Self { dimension, tokens: Vec::new(), scales: Vec::new(), entries: Vec::new() }
+        Self {
+            dimension,
+            tokens: Vec::new(),
+            scales: Vec::new(),
+            entries: Vec::new(),
+        }
     }
 
     /// Adds a token. Only the direction of `vector` counts, not its length. The token is ignored if
@@ -41,8 +46,12 @@ impl TokenVectors {
             return;
         }
         let from = self.entries.len();
-        self.entries.extend(vector.iter().map(|x| (x / largest * STEPS).round() as i8));
-        let squares: i32 = self.entries[from..].iter().map(|x| i32::from(*x) * i32::from(*x)).sum();
+        self.entries
+            .extend(vector.iter().map(|x| (x / largest * STEPS).round() as i8));
+        let squares: i32 = self.entries[from..]
+            .iter()
+            .map(|x| i32::from(*x) * i32::from(*x))
+            .sum();
         self.scales.push(1.0 / (squares as f32).sqrt());
         self.tokens.push(token);
     }
@@ -54,7 +63,8 @@ impl TokenVectors {
         for place in places.iter().copied().filter(|place| *place < self.len()) {
             some.tokens.push(self.tokens[place]);
             some.scales.push(self.scales[place]);
-            some.entries.extend(&self.entries[place * self.dimension..(place + 1) * self.dimension]);
+            some.entries
+                .extend(&self.entries[place * self.dimension..(place + 1) * self.dimension]);
         }
         some
     }
@@ -90,8 +100,13 @@ impl TokenVectors {
         }
         let mine = self.entries.chunks_exact(self.dimension).zip(&self.scales);
         mine.map(|(own, scale)| {
-            let theirs = other.entries.chunks_exact(self.dimension).zip(&other.scales);
-            let nearest = theirs.map(|(entries, scale)| dot(own, entries) as f32 * scale).fold(f32::NEG_INFINITY, f32::max);
+            let theirs = other
+                .entries
+                .chunks_exact(self.dimension)
+                .zip(&other.scales);
+            let nearest = theirs
+                .map(|(entries, scale)| dot(own, entries) as f32 * scale)
+                .fold(f32::NEG_INFINITY, f32::max);
             nearest * scale
         })
         .collect()
@@ -117,20 +132,42 @@ impl TokenVectors {
         let (words, _) = bytes.as_chunks::<4>();
         let length = u32::from_le_bytes(*words.first()?) as usize;
         let dimension = u32::from_le_bytes(*words.get(1)?) as usize;
-        let whole = length.checked_mul(dimension.checked_add(HEADER)?)?.checked_add(HEADER)?;
+        let whole = length
+            .checked_mul(dimension.checked_add(HEADER)?)?
+            .checked_add(HEADER)?;
         if bytes.len() != whole || length > TOKENS_MAX || dimension == 0 {
             return None;
         }
-        let tokens = words[2..2 + length].iter().map(|w| u32::from_le_bytes(*w)).collect();
-        let scales: Vec<f32> = words[2 + length..2 + 2 * length].iter().map(|w| f32::from_le_bytes(*w)).collect();
-        let entries = bytes[HEADER + HEADER * length..].iter().map(|b| i8::from_le_bytes([*b])).collect();
-        scales.iter().all(|s| s.is_finite() && *s > 0.0).then_some(Self { dimension, tokens, scales, entries })
+        let tokens = words[2..2 + length]
+            .iter()
+            .map(|w| u32::from_le_bytes(*w))
+            .collect();
+        let scales: Vec<f32> = words[2 + length..2 + 2 * length]
+            .iter()
+            .map(|w| f32::from_le_bytes(*w))
+            .collect();
+        let entries = bytes[HEADER + HEADER * length..]
+            .iter()
+            .map(|b| i8::from_le_bytes([*b]))
+            .collect();
+        scales
+            .iter()
+            .all(|s| s.is_finite() && *s > 0.0)
+            .then_some(Self {
+                dimension,
+                tokens,
+                scales,
+                entries,
+            })
     }
 }
 
 /// Returns the dot product. It cannot overflow: each of a few hundred products is at most 127².
 fn dot(a: &[i8], b: &[i8]) -> i32 {
-    a.iter().zip(b).map(|(x, y)| i32::from(*x) * i32::from(*y)).sum()
+    a.iter()
+        .zip(b)
+        .map(|(x, y)| i32::from(*x) * i32::from(*y))
+        .sum()
 }
 
 #[cfg(test)]
@@ -140,23 +177,41 @@ mod tests {
 
     fn of(vectors: &[Vec<f32>]) -> TokenVectors {
         let mut all = TokenVectors::new(vectors.first().map_or(0, Vec::len));
-        vectors.iter().zip(0..).for_each(|(vector, token)| all.push(token, vector));
+        vectors
+            .iter()
+            .zip(0..)
+            .for_each(|(vector, token)| all.push(token, vector));
         all
     }
 
     #[test]
     fn nearest_token_ignores_vector_length() {
-        let (asked, told) = (of(&[vec![3.0, 0.0], vec![0.0, -0.5]]), of(&[vec![0.0, 9.0], vec![0.6, 0.8], vec![1e-3, 0.0]]));
+        let (asked, told) = (
+            of(&[vec![3.0, 0.0], vec![0.0, -0.5]]),
+            of(&[vec![0.0, 9.0], vec![0.6, 0.8], vec![1e-3, 0.0]]),
+        );
         let near = asked.nearest_in(&told);
-        assert!((near[0] - 1.0).abs() < 1e-2 && near[1].abs() < 1e-2, "{near:?}");
+        assert!(
+            (near[0] - 1.0).abs() < 1e-2 && near[1].abs() < 1e-2,
+            "{near:?}"
+        );
         assert_eq!(asked.only(&[1, 9]).nearest_in(&told), near[1..]);
-        assert!(asked.nearest_in(&TokenVectors::new(2)).is_empty() && asked.nearest_in(&of(&[vec![1.0; 3]])).is_empty());
+        assert!(
+            asked.nearest_in(&TokenVectors::new(2)).is_empty()
+                && asked.nearest_in(&of(&[vec![1.0; 3]])).is_empty()
+        );
     }
 
     #[test]
     fn push_ignores_invalid_and_excess_vectors() {
         let mut some = TokenVectors::new(2);
-        for vector in [&[0.0, 0.0][..], &[f32::NAN, 1.0], &[f32::INFINITY, 1.0], &[1.0], &[1.0; 3]] {
+        for vector in [
+            &[0.0, 0.0][..],
+            &[f32::NAN, 1.0],
+            &[f32::INFINITY, 1.0],
+            &[1.0],
+            &[1.0; 3],
+        ] {
             some.push(7, vector);
         }
         assert!(some.is_empty());

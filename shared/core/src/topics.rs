@@ -20,7 +20,8 @@ pub fn facts(cluster: &ClusterName) -> String {
     format!("facts.{}", clean_token(cluster.as_str()))
 }
 
-/// Returns the topic for the time of the first scan at a cluster's problems; value: a [`crate::time::Timestamp`].
+/// Returns the topic for the time of the first scan at a cluster's problems; value: a
+/// [`crate::time::Timestamp`].
 #[must_use]
 pub fn first_scan(cluster: &ClusterName) -> String {
     format!("first-look.{}", clean_token(cluster.as_str()))
@@ -32,11 +33,15 @@ pub fn services(cluster: &ClusterName) -> String {
     format!("service.{}.", clean_token(cluster.as_str()))
 }
 
-/// Returns the topic for a service; value: [`PublishedService`]. It contains a digest, because names may be longer than a token or contain
-/// characters that a token cannot.
+/// Returns the topic for a service; value: [`PublishedService`]. It contains a digest, because
+/// names may be longer than a token or contain characters that a token cannot.
 #[must_use]
 pub fn service(service: &ServiceId) -> String {
-    format!("{}{}", services(&service.cluster), Digest::of(service.to_string().as_bytes()))
+    format!(
+        "{}{}",
+        services(&service.cluster),
+        Digest::of(service.to_string().as_bytes())
+    )
 }
 
 /// Returns the prefix of the topics for the names of a cluster's workloads.
@@ -45,21 +50,27 @@ pub fn workload_names(cluster: &ClusterName) -> String {
     format!("names.{}.", clean_token(cluster.as_str()))
 }
 
-/// Returns the topic for the names of a workload; value: [`crate::workload_names::WorkloadNames`], without pods and aliases once the
-/// workload no longer exists.
+/// Returns the topic for the names of a workload; value: [`crate::workload_names::WorkloadNames`],
+/// without pods and aliases once the workload no longer exists.
 #[must_use]
 pub fn names_of(workload: &ServiceId) -> String {
-    format!("{}{}", workload_names(&workload.cluster), Digest::of(workload.to_string().as_bytes()))
+    format!(
+        "{}{}",
+        workload_names(&workload.cluster),
+        Digest::of(workload.to_string().as_bytes())
+    )
 }
 
-/// The observer publishes this for the agents after each reading. The coordinator receives the facts separately.
+/// The observer publishes this for the agents after each reading. The coordinator receives the
+/// facts separately.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PublishedFacts {
     /// The facts, without services if these have their own topics.
     pub facts: ClusterFacts,
     /// The readings of each service from the cluster's API, if the services are in `facts`.
     pub readings: BTreeMap<ServiceId, Readings>,
-    /// Whether each service has its own topic. Observers of the first releases publish all services in this topic.
+    /// Whether each service has its own topic. Observers of the first releases publish all services
+    /// in this topic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub services_apart: bool,
 }
@@ -79,10 +90,17 @@ pub struct PublishedService {
 /// # Errors
 /// Returns `Refused` if the topic is invalid.
 pub fn validate(topic: &str) -> PortResult<()> {
-    let token = |token: &str| !token.is_empty() && token.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
+    let token = |token: &str| {
+        !token.is_empty()
+            && token
+                .bytes()
+                .all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
+    };
     if topic.len() <= 255 && topic.split('.').all(token) {
         return Ok(());
     }
-    let why = "a topic must consist of dot-separated tokens of letters, digits, - and _, and have at most 255 bytes".to_owned();
+    let why = "a topic must consist of dot-separated tokens of letters, digits, - and _, and have \
+               at most 255 bytes"
+        .to_owned();
     Err(PortError::refused(format!("topic `{topic}`"), why))
 }

@@ -1,4 +1,5 @@
-//! The names that identify a workload in telemetry. Senders name the same program in different ways.
+//! The names that identify a workload in telemetry. Senders name the same program in different
+//! ways.
 
 use crate::ids::ServiceId;
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,8 @@ pub struct WorkloadNames {
     pub workload: ServiceId,
     /// Its pods, by name.
     pub pods: BTreeMap<String, PodNames>,
-    /// Names of the Services that select its pods, and the pods' labels `app.kubernetes.io/name` and `app.kubernetes.io/instance`.
+    /// Names of the Services that select its pods, and the pods' labels `app.kubernetes.io/name`
+    /// and `app.kubernetes.io/instance`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub aliases: BTreeSet<String>,
 }

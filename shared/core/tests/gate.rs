@@ -22,7 +22,13 @@ enum Days {
 }
 
 /// Returns true if the gate accepts the accuracy at any time within this number of episodes.
-fn is_promoted(days: &Days, accuracy: f64, episodes: u32, rule: &GateRule, rng: &mut ChaCha8Rng) -> bool {
+fn is_promoted(
+    days: &Days,
+    accuracy: f64,
+    episodes: u32,
+    rule: &GateRule,
+    rng: &mut ChaCha8Rng,
+) -> bool {
     let mut groups = EpisodeGroups::default();
     let mut right = true;
     for n in 0..episodes {
@@ -40,7 +46,9 @@ fn is_promoted(days: &Days, accuracy: f64, episodes: u32, rule: &GateRule, rng: 
         // day.
         if place == 4 {
             groups.end_days_before(day + 1);
-            if n + 1 >= rule.episodes_min && groups.refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY) {
+            if n + 1 >= rule.episodes_min
+                && groups.refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY)
+            {
                 return true;
             }
         }
@@ -50,23 +58,38 @@ fn is_promoted(days: &Days, accuracy: f64, episodes: u32, rule: &GateRule, rng: 
 
 fn share(days: &Days, accuracy: f64, episodes: u32) -> f64 {
     let (rule, mut rng) = (GateRule::default(), ChaCha8Rng::seed_from_u64(SEED));
-    let promoted = (0..RUNS).filter(|_| is_promoted(days, accuracy, episodes, &rule, &mut rng)).count();
+    let promoted = (0..RUNS)
+        .filter(|_| is_promoted(days, accuracy, episodes, &rule, &mut rng))
+        .count();
     promoted as f64 / RUNS as f64
 }
 
 #[test]
 fn agent_at_threshold_is_rarely_promoted() {
-    for (name, days) in [("independent", Days::Independent), ("of one cause", Days::OfOneCause), ("mostly alike", Days::MostlyAlike)] {
+    for (name, days) in [
+        ("independent", Days::Independent),
+        ("of one cause", Days::OfOneCause),
+        ("mostly alike", Days::MostlyAlike),
+    ] {
         let promoted = share(&days, GateRule::default().accuracy_threshold, 1500);
-        println!("{name}: promoted in {:.2} % of {RUNS} runs of 1,500 episodes", promoted * 100.0);
-        assert!(promoted <= ERROR_PROBABILITY + SAMPLING_ERROR, "{name}: {promoted}");
+        println!(
+            "{name}: promoted in {:.2} % of {RUNS} runs of 1,500 episodes",
+            promoted * 100.0
+        );
+        assert!(
+            promoted <= ERROR_PROBABILITY + SAMPLING_ERROR,
+            "{name}: {promoted}"
+        );
     }
 }
 
 #[test]
 fn a_good_agent_is_promoted_soon() {
     let promoted = share(&Days::Independent, 0.97, 250);
-    println!("promoted within 250 episodes in {:.1} % of {RUNS} runs", promoted * 100.0);
+    println!(
+        "promoted within 250 episodes in {:.1} % of {RUNS} runs",
+        promoted * 100.0
+    );
     assert!(promoted >= 0.80, "{promoted}");
 }
 
@@ -83,7 +106,9 @@ fn ungrouped_correlated_episodes_promote_too_often() {
             } else {
                 wrong += 5
             }
-            day >= 20 && EpisodeGroups::of_one(right, wrong).refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY)
+            day >= 20
+                && EpisodeGroups::of_one(right, wrong)
+                    .refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY)
         }));
     }
     assert!(promoted > 150, "{promoted} of 1000");

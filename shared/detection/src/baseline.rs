@@ -1,10 +1,13 @@
-//! The rolling baseline of a series: an exponentially weighted mean and variance that are robust against outliers.
+//! The rolling baseline of a series: an exponentially weighted mean and variance that are robust
+//! against outliers.
 //!
-//! Sources: exponential smoothing of unevenly spaced points (D. M. Wright, "Forecasting data published at irregular time
-//! intervals", Management Science 32, 1986: weight `1 - exp(-dt / tau)`); incremental weighted variance (T. Finch, "Incremental
-//! calculation of weighted mean and variance", 2009); residuals are clipped before the update (Gelper, Fried, Croux, "Robust
-//! forecasting with exponential and Holt-Winters smoothing", J. Forecasting 29, 2010); the start is median and MAD, so that a fault
-//! in under half of the warm-up does not become the norm.
+//! Sources: exponential smoothing of unevenly spaced points (D. M. Wright, "Forecasting data
+//! published at irregular time intervals", Management Science 32, 1986: weight
+//! `1 - exp(-dt / tau)`); incremental weighted variance (T. Finch, "Incremental calculation of
+//! weighted mean and variance", 2009); residuals are clipped before the update (Gelper, Fried,
+//! Croux, "Robust forecasting with exponential and Holt-Winters smoothing", J. Forecasting 29,
+//! 2010); the start is median and MAD, so that a fault in under half of the warm-up does not become
+//! the norm.
 
 use picket_core::time::Timestamp;
 
@@ -12,7 +15,8 @@ use picket_core::time::Timestamp;
 const CLIP_SIGMA: f64 = 3.0;
 /// MAD to standard deviation, for normal data.
 pub(crate) const MAD_TO_SIGMA: f64 = 1.4826;
-/// The deviation of `n` points is multiplied by `1 + SMALL_SAMPLE / n`, because a small sample is uncertain.
+/// The deviation of `n` points is multiplied by `1 + SMALL_SAMPLE / n`, because a small sample is
+/// uncertain.
 const SMALL_SAMPLE: f64 = 4.0;
 
 /// Mean and deviation of one series as of its last point.
@@ -59,7 +63,11 @@ impl Baseline {
     /// Returns the mean, or the median during warm-up. Returns `None` before the first point.
     #[must_use]
     pub fn expected(&self) -> Option<f64> {
-        if self.is_warm() { Some(self.mean) } else { median(&mut self.start.clone()) }
+        if self.is_warm() {
+            Some(self.mean)
+        } else {
+            median(&mut self.start.clone())
+        }
     }
 
     /// The standard deviation, at least `floor`, widened while few points are known.
@@ -88,7 +96,9 @@ impl Baseline {
         }
         self.points += 1;
         // Early on a plain mean (1/n), later the exponential weight.
-        let weight = (1.0 - (-(dt_ms as f64) / self.tau_ms).exp()).max(1.0 / self.points as f64).min(0.5);
+        let weight = (1.0 - (-(dt_ms as f64) / self.tau_ms).exp())
+            .max(1.0 / self.points as f64)
+            .min(0.5);
         let reach = CLIP_SIGMA * self.sigma(floor);
         let residual = (value - self.mean).clamp(-reach, reach);
         self.mean += weight * residual;
@@ -162,7 +172,9 @@ mod tests {
 
     #[test]
     fn a_fault_in_the_warm_up_is_not_the_norm() {
-        let baseline = fed([10.0, 11.0, 9.0, 10.0, 500.0, 500.0, 500.0, 10.0, 10.5, 9.5, 10.0, 10.0]);
+        let baseline = fed([
+            10.0, 11.0, 9.0, 10.0, 500.0, 500.0, 500.0, 10.0, 10.5, 9.5, 10.0, 10.0,
+        ]);
         assert!((baseline.expected().unwrap() - 10.0).abs() < 0.5);
         assert!(baseline.sigma(0.01) < 3.0);
     }

@@ -9,7 +9,8 @@ const OVERDUE_INTERVALS: f64 = 1.5;
 /// Two long pauses within this many reports change the interval. A single one is only a gap.
 const REPORTS: u8 = 16;
 
-/// The reporting interval of a series or sender. If several emitters report in turn, it is the longest pause between them.
+/// The reporting interval of a series or sender. If several emitters report in turn, it is the
+/// longest pause between them.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cadence {
     last: Option<Timestamp>,
@@ -31,13 +32,18 @@ impl Cadence {
             return;
         }
         (self.last, self.last_ms) = (Some(at), spacing_ms);
-        let is_longer = self.every_ms > 0 && spacing_ms as f64 > OVERDUE_INTERVALS * self.every_ms as f64;
+        let is_longer =
+            self.every_ms > 0 && spacing_ms as f64 > OVERDUE_INTERVALS * self.every_ms as f64;
         match self.longer {
-            Some((before_ms, _)) if is_longer => (self.every_ms, self.longer) = (spacing_ms.min(before_ms), None),
+            Some((before_ms, _)) if is_longer => {
+                (self.every_ms, self.longer) = (spacing_ms.min(before_ms), None)
+            }
             None if is_longer => self.longer = Some((spacing_ms, 0)),
             longer => {
                 self.every_ms = spacing_ms.max(self.every_ms - self.every_ms / 8);
-                self.longer = longer.map(|(ms, reports)| (ms, reports + 1)).filter(|(_, reports)| *reports < REPORTS);
+                self.longer = longer
+                    .map(|(ms, reports)| (ms, reports + 1))
+                    .filter(|(_, reports)| *reports < REPORTS);
             }
         }
     }
@@ -52,7 +58,8 @@ impl Cadence {
         self.every_ms
     }
 
-    /// Returns the time without a report after which the sender counts as stopped, at least `least_ms`.
+    /// Returns the time without a report after which the sender counts as stopped, at least
+    /// `least_ms`.
     pub(crate) fn timeout_ms(self, least_ms: i64) -> i64 {
         least_ms.max((self.every_ms as f64 * TIMEOUT_INTERVALS) as i64)
     }
@@ -63,7 +70,8 @@ impl Cadence {
     }
 }
 
-/// Returns true if a series that was updated at `last` is due for its next point, allowing for 20 % of jitter. This combines the staggered reports of many senders into one point.
+/// Returns true if a series that was updated at `last` is due for its next point, allowing for 20 %
+/// of jitter. This combines the staggered reports of many senders into one point.
 pub(crate) fn is_due(last: Option<Timestamp>, now: Timestamp, every_ms: i64) -> bool {
     last.is_none_or(|last| now.since_ms(last) >= every_ms / 5 * 4)
 }
@@ -74,7 +82,9 @@ mod tests {
 
     fn timeout_s(times_s: &[i64]) -> i64 {
         let mut cadence = Cadence::default();
-        times_s.iter().for_each(|s| cadence.report(Timestamp(s * 1_000)));
+        times_s
+            .iter()
+            .for_each(|s| cadence.report(Timestamp(s * 1_000)));
         cadence.timeout_ms(20_000) / 1_000
     }
 
@@ -83,9 +93,25 @@ mod tests {
         assert_eq!(timeout_s(&[0]), 20, "nothing is known yet");
         assert_eq!(timeout_s(&[0, 5, 10]), 20, "the least");
         assert_eq!(timeout_s(&[0, 60, 120]), 150);
-        assert_eq!(timeout_s(&[0, 60, 120, 900, 960]), 150, "an outage is no interval");
-        assert_eq!(timeout_s(&[0, 60, 360, 660]), 750, "another interval is one from the second pause on");
-        assert_eq!(timeout_s(&[0, 60, 60, 1, 120]), 150, "repeated and late reports change nothing");
-        assert_eq!(timeout_s(&[0, 1, 61, 62, 122, 123]), 131, "two emitters in turns");
+        assert_eq!(
+            timeout_s(&[0, 60, 120, 900, 960]),
+            150,
+            "an outage is no interval"
+        );
+        assert_eq!(
+            timeout_s(&[0, 60, 360, 660]),
+            750,
+            "another interval is one from the second pause on"
+        );
+        assert_eq!(
+            timeout_s(&[0, 60, 60, 1, 120]),
+            150,
+            "repeated and late reports change nothing"
+        );
+        assert_eq!(
+            timeout_s(&[0, 1, 61, 62, 122, 123]),
+            131,
+            "two emitters in turns"
+        );
     }
 }

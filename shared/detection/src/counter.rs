@@ -5,11 +5,14 @@ use crate::idleness::{Growth, ReportRun};
 use picket_core::signal::{MetricValue, Temporality};
 use picket_core::time::Timestamp;
 
-/// After a longer gap, the increment is discarded because it does not show the current rate. Five-minute intervals are common.
+/// After a longer gap, the increment is discarded because it does not show the current rate.
+/// Five-minute intervals are common.
 const GAP_MAX_MS: i64 = 400_000;
-/// The first point of a counter that is at most this old counts in full, so that a new pod's first requests are included.
+/// The first point of a counter that is at most this old counts in full, so that a new pod's first
+/// requests are included.
 const NEW_COUNTER_MS: i64 = 30_000;
-/// Minimum age for computing a rate, so that one request right after the start does not look like a surge.
+/// Minimum age for computing a rate, so that one request right after the start does not look like a
+/// surge.
 const AGE_MIN_MS: i64 = 1_000;
 
 /// The increase since the previous point.
@@ -50,11 +53,14 @@ pub struct Counter {
     growth: Growth,
 }
 
-/// Returns the start time of a counter if it precedes the point. Senders without a start time repeat the point's timestamp.
+/// Returns the start time of a counter if it precedes the point. Senders without a start time
+/// repeat the point's timestamp.
 pub(crate) fn start_time(at: Timestamp, value: &MetricValue) -> Option<Timestamp> {
     match value {
         MetricValue::Gauge { .. } => None,
-        MetricValue::Sum { start, .. } | MetricValue::Histogram { start, .. } => Some(*start).filter(|start| start.0 > 0 && *start < at),
+        MetricValue::Sum { start, .. } | MetricValue::Histogram { start, .. } => {
+            Some(*start).filter(|start| start.0 > 0 && *start < at)
+        }
     }
 }
 
@@ -63,14 +69,32 @@ impl<'a> Point<'a> {
         let begun = start_time(at, value);
         let point = match value {
             MetricValue::Gauge { .. } => return None,
-            MetricValue::Sum { value, temporality, .. } => {
-                Self { bounds: &[], counts: &[], total: *value, temporality: *temporality, begun }
-            }
-            MetricValue::Histogram { bounds, counts, count, temporality, .. } => {
+            MetricValue::Sum {
+                value, temporality, ..
+            } => Self {
+                bounds: &[],
+                counts: &[],
+                total: *value,
+                temporality: *temporality,
+                begun,
+            },
+            MetricValue::Histogram {
+                bounds,
+                counts,
+                count,
+                temporality,
+                ..
+            } => {
                 if counts.len() != bounds.len() + 1 && !counts.is_empty() {
                     return None;
                 }
-                Self { bounds, counts, total: *count as f64, temporality: *temporality, begun }
+                Self {
+                    bounds,
+                    counts,
+                    total: *count as f64,
+                    temporality: *temporality,
+                    begun,
+                }
             }
         };
         (point.total.is_finite() && point.total >= 0.0).then_some(point)
@@ -78,7 +102,11 @@ impl<'a> Point<'a> {
 
     /// Treats the whole total as an increment over `dt_ms`.
     fn whole(&self, dt_ms: i64) -> Option<Increment> {
-        increment(self.total, Distribution::of(self.bounds, self.counts), dt_ms)
+        increment(
+            self.total,
+            Distribution::of(self.bounds, self.counts),
+            dt_ms,
+        )
     }
 }
 
@@ -88,7 +116,8 @@ impl Counter {
         self.reports
     }
 
-    /// Returns whether the last point showed an increase, even if [`Self::advance`] returned no increment.
+    /// Returns whether the last point showed an increase, even if [`Self::advance`] returned no
+    /// increment.
     pub const fn growth(&self) -> Growth {
         self.growth
     }
@@ -101,12 +130,20 @@ impl Counter {
         self.last.as_ref().and_then(|last| last.begun)
     }
 
-    /// Records a point and returns the increment. Returns `None` for the first point, after a long gap, and for out-of-order points, invalid values and gauges.
+    /// Records a point and returns the increment. Returns `None` for the first point, after a long
+    /// gap, and for out-of-order points, invalid values and gauges.
     ///
-    /// A later start time, a lower total or a lower cumulative bucket count indicates a reset. The increment is then the count since the reset.
+    /// A later start time, a lower total or a lower cumulative bucket count indicates a reset. The
+    /// increment is then the count since the reset.
     ///
-    /// `sibling` is the previous report time of other counters with the same metric and sender. A counter that was absent then, such as that of a service's first HTTP 500, counts in full.
-    pub fn advance(&mut self, at: Timestamp, value: &MetricValue, sibling: Option<Timestamp>) -> Option<Increment> {
+    /// `sibling` is the previous report time of other counters with the same metric and sender. A
+    /// counter that was absent then, such as that of a service's first HTTP 500, counts in full.
+    pub fn advance(
+        &mut self,
+        at: Timestamp,
+        value: &MetricValue,
+        sibling: Option<Timestamp>,
+    ) -> Option<Increment> {
         self.growth = Growth::None;
         let point = Point::of(at, value)?;
         if self.last_at().is_some_and(|last| at <= last) {
@@ -121,25 +158,56 @@ impl Counter {
 
     fn advance_delta(&mut self, at: Timestamp, point: &Point<'_>) -> Option<Increment> {
         self.growth = grew(point.total);
-        let before = self.last.replace(LastPoint { at, begun: point.begun, ..LastPoint::default() }).map(|last| last.at);
+        let before = self
+            .last
+            .replace(LastPoint {
+                at,
+                begun: point.begun,
+                ..LastPoint::default()
+            })
+            .map(|last| last.at);
         // A delta was lost between the two points, and its count is unknown.
-        if let Some(start) = point.begun.filter(|start| before.is_some_and(|last_at| *start > last_at)) {
+        if let Some(start) = point
+            .begun
+            .filter(|start| before.is_some_and(|last_at| *start > last_at))
+        {
             self.restart(start);
         }
         point.whole(at.since_ms(point.begun.or(before)?))
     }
 
-    fn advance_total(&mut self, at: Timestamp, point: &Point<'_>, sibling: Option<Timestamp>) -> Option<Increment> {
-        let taken = LastPoint { at, begun: point.begun, total: point.total, bounds: point.bounds.to_vec(), counts: point.counts.to_vec() };
+    fn advance_total(
+        &mut self,
+        at: Timestamp,
+        point: &Point<'_>,
+        sibling: Option<Timestamp>,
+    ) -> Option<Increment> {
+        let taken = LastPoint {
+            at,
+            begun: point.begun,
+            total: point.total,
+            bounds: point.bounds.to_vec(),
+            counts: point.counts.to_vec(),
+        };
         let Some(last) = self.last.replace(taken) else {
-            self.growth = if point.total > 0.0 { Growth::Unknown } else { Growth::None };
+            self.growth = if point.total > 0.0 {
+                Growth::Unknown
+            } else {
+                Growth::None
+            };
             if let Some(absent) = sibling.filter(|s| *s < at) {
                 return point.whole(at.since_ms(absent));
             }
             let age_ms = at.since_ms(point.begun?);
-            return if age_ms <= NEW_COUNTER_MS { point.whole(age_ms.max(AGE_MIN_MS)) } else { None };
+            return if age_ms <= NEW_COUNTER_MS {
+                point.whole(age_ms.max(AGE_MIN_MS))
+            } else {
+                None
+            };
         };
-        let restarted = point.begun.is_some_and(|begun| begun > last.begun.unwrap_or(last.at));
+        let restarted = point
+            .begun
+            .is_some_and(|begun| begun > last.begun.unwrap_or(last.at));
         let added = Distribution::added(point.bounds, point.counts, &last.bounds, &last.counts);
         let Some(added) = added.filter(|_| !restarted && point.total >= last.total) else {
             self.restart(point.begun.filter(|begun| *begun >= last.at).unwrap_or(at));
@@ -159,11 +227,19 @@ impl Counter {
 }
 
 fn grew(added: f64) -> Growth {
-    if added > 0.0 { Growth::Grew } else { Growth::None }
+    if added > 0.0 {
+        Growth::Grew
+    } else {
+        Growth::None
+    }
 }
 
 fn increment(count: f64, distribution: Distribution, dt_ms: i64) -> Option<Increment> {
-    (1..=GAP_MAX_MS).contains(&dt_ms).then_some(Increment { count, distribution, dt_ms })
+    (1..=GAP_MAX_MS).contains(&dt_ms).then_some(Increment {
+        count,
+        distribution,
+        dt_ms,
+    })
 }
 
 #[cfg(test)]
@@ -182,18 +258,37 @@ mod tests {
     }
 
     fn sum(value: f64, start: i64) -> MetricValue {
-        MetricValue::Sum { value, monotonic: true, temporality: Temporality::Cumulative, start: Timestamp(start) }
+        MetricValue::Sum {
+            value,
+            monotonic: true,
+            temporality: Temporality::Cumulative,
+            start: Timestamp(start),
+        }
     }
 
     #[test]
     fn differences_and_resets() {
         let mut counter = Counter::default();
-        assert!(counter.advance(Timestamp(100_000), &histogram([5, 5, 5], 1), None).is_none(), "the counter started long ago");
-        let step = counter.advance(Timestamp(105_000), &histogram([7, 6, 5], 1), None).unwrap();
-        assert_eq!((step.count, step.distribution.count(), step.dt_ms), (3.0, 3, 5_000));
-        let reset = counter.advance(Timestamp(110_000), &histogram([2, 0, 0], 107_000), None).unwrap();
+        assert!(
+            counter
+                .advance(Timestamp(100_000), &histogram([5, 5, 5], 1), None)
+                .is_none(),
+            "the counter started long ago"
+        );
+        let step = counter
+            .advance(Timestamp(105_000), &histogram([7, 6, 5], 1), None)
+            .unwrap();
+        assert_eq!(
+            (step.count, step.distribution.count(), step.dt_ms),
+            (3.0, 3, 5_000)
+        );
+        let reset = counter
+            .advance(Timestamp(110_000), &histogram([2, 0, 0], 107_000), None)
+            .unwrap();
         assert_eq!((reset.count, reset.dt_ms), (2.0, 3_000));
-        let silent_reset = counter.advance(Timestamp(115_000), &histogram([1, 0, 0], 107_000), None).unwrap();
+        let silent_reset = counter
+            .advance(Timestamp(115_000), &histogram([1, 0, 0], 107_000), None)
+            .unwrap();
         assert_eq!((silent_reset.count, silent_reset.dt_ms), (1.0, 5_000));
     }
 
@@ -201,7 +296,9 @@ mod tests {
     fn a_reset_hidden_by_a_higher_total_is_seen_in_the_buckets() {
         let mut counter = Counter::default();
         counter.advance(Timestamp(100_000), &histogram([9, 1, 0], 0), None);
-        let step = counter.advance(Timestamp(105_000), &histogram([3, 8, 0], 0), None).unwrap();
+        let step = counter
+            .advance(Timestamp(105_000), &histogram([3, 8, 0], 0), None)
+            .unwrap();
         assert_eq!(step.count, 11.0);
     }
 
@@ -209,11 +306,23 @@ mod tests {
     fn start_equal_to_timestamp_is_not_a_reset() {
         let mut counter = Counter::default();
         counter.advance(Timestamp(100_000), &sum(500.0, 100_000), None);
-        assert_eq!(counter.advance(Timestamp(105_000), &sum(503.0, 105_000), None).unwrap().count, 3.0);
+        assert_eq!(
+            counter
+                .advance(Timestamp(105_000), &sum(503.0, 105_000), None)
+                .unwrap()
+                .count,
+            3.0
+        );
         // Nor is it a reset if a scraper uses the time of its first point as the start.
         let mut scraped = Counter::default();
         scraped.advance(Timestamp(100_000), &sum(500.0, 100_000), None);
-        assert_eq!(scraped.advance(Timestamp(105_000), &sum(503.0, 100_000), None).unwrap().count, 3.0);
+        assert_eq!(
+            scraped
+                .advance(Timestamp(105_000), &sum(503.0, 100_000), None)
+                .unwrap()
+                .count,
+            3.0
+        );
     }
 
     fn exponential(bounds: &[f64], counts: &[u64]) -> MetricValue {
@@ -230,12 +339,35 @@ mod tests {
     #[test]
     fn handles_histogram_rescaling() {
         let mut counter = Counter::default();
-        counter.advance(Timestamp(100_000), &exponential(&[0.0, 1.0, 2.0, 4.0], &[0, 0, 5, 5, 0]), None);
+        counter.advance(
+            Timestamp(100_000),
+            &exponential(&[0.0, 1.0, 2.0, 4.0], &[0, 0, 5, 5, 0]),
+            None,
+        );
         // As many buckets at half the resolution, and one observation of 10.
-        let step = counter.advance(Timestamp(105_000), &exponential(&[0.0, 1.0, 4.0, 16.0], &[0, 0, 10, 1, 0]), None).unwrap();
-        assert_eq!((step.count, step.distribution.count(), step.distribution.quantile(1.0)), (1.0, 1, Some(16.0)));
+        let step = counter
+            .advance(
+                Timestamp(105_000),
+                &exponential(&[0.0, 1.0, 4.0, 16.0], &[0, 0, 10, 1, 0]),
+                None,
+            )
+            .unwrap();
+        assert_eq!(
+            (
+                step.count,
+                step.distribution.count(),
+                step.distribution.quantile(1.0)
+            ),
+            (1.0, 1, Some(16.0))
+        );
         // A new maximum adds a bucket.
-        let step = counter.advance(Timestamp(110_000), &exponential(&[0.0, 1.0, 4.0, 16.0, 64.0], &[0, 0, 12, 1, 1, 0]), None).unwrap();
+        let step = counter
+            .advance(
+                Timestamp(110_000),
+                &exponential(&[0.0, 1.0, 4.0, 16.0, 64.0], &[0, 0, 12, 1, 1, 0]),
+                None,
+            )
+            .unwrap();
         assert_eq!((step.count, step.distribution.count()), (3.0, 3));
         assert!(step.distribution.quantile(0.5).unwrap() <= 4.0);
     }
@@ -243,13 +375,21 @@ mod tests {
     #[test]
     fn a_new_pods_first_point_counts() {
         let mut counter = Counter::default();
-        assert_eq!(counter.advance(Timestamp(105_000), &sum(8.0, 100_000), None).unwrap().count, 8.0);
+        assert_eq!(
+            counter
+                .advance(Timestamp(105_000), &sum(8.0, 100_000), None)
+                .unwrap()
+                .count,
+            8.0
+        );
     }
 
     #[test]
     fn the_first_failures_of_a_known_sender_count() {
         let mut failures = Counter::default();
-        let step = failures.advance(Timestamp(105_000), &sum(4.0, 1), Some(Timestamp(100_000))).unwrap();
+        let step = failures
+            .advance(Timestamp(105_000), &sum(4.0, 1), Some(Timestamp(100_000)))
+            .unwrap();
         assert_eq!((step.count, step.dt_ms), (4.0, 5_000));
     }
 
@@ -257,11 +397,38 @@ mod tests {
     fn ignores_disorder_gaps_and_invalid_points() {
         let mut counter = Counter::default();
         counter.advance(Timestamp(100_000), &sum(1.0, 1), None);
-        assert!(counter.advance(Timestamp(95_000), &sum(2.0, 1), None).is_none());
-        assert!(counter.advance(Timestamp(105_000), &sum(f64::NAN, 1), None).is_none());
-        assert!(counter.advance(Timestamp(1_000_000), &sum(90.0, 1), None).is_none(), "the gap is too long");
-        assert_eq!(counter.advance(Timestamp(1_005_000), &sum(95.0, 1), None).unwrap().count, 5.0);
-        assert!(counter.advance(Timestamp(1_010_000), &MetricValue::Gauge { value: 3.0 }, None).is_none());
+        assert!(
+            counter
+                .advance(Timestamp(95_000), &sum(2.0, 1), None)
+                .is_none()
+        );
+        assert!(
+            counter
+                .advance(Timestamp(105_000), &sum(f64::NAN, 1), None)
+                .is_none()
+        );
+        assert!(
+            counter
+                .advance(Timestamp(1_000_000), &sum(90.0, 1), None)
+                .is_none(),
+            "the gap is too long"
+        );
+        assert_eq!(
+            counter
+                .advance(Timestamp(1_005_000), &sum(95.0, 1), None)
+                .unwrap()
+                .count,
+            5.0
+        );
+        assert!(
+            counter
+                .advance(
+                    Timestamp(1_010_000),
+                    &MetricValue::Gauge { value: 3.0 },
+                    None
+                )
+                .is_none()
+        );
         let torn = MetricValue::Histogram {
             bounds: vec![1.0],
             counts: vec![1, 2, 3],

@@ -2,7 +2,10 @@
 
 use crate::alerts::Alerts;
 use crate::changes::ChangeLog;
-use crate::directory::{Directory, Unattributed, UnattributedCounter, UnattributedSignals, is_other_object, sender, subject};
+use crate::directory::{
+    Directory, Unattributed, UnattributedCounter, UnattributedSignals, is_other_object, sender,
+    subject,
+};
 use crate::idleness::Idleness;
 use crate::series::{Series, SeriesView};
 use crate::service::{Arrival, Detection, NoveltyRecords, ServiceState, median};
@@ -22,7 +25,8 @@ const SILENT_MS: i64 = 600_000;
 
 /// Detects anomalies in every service that appears in the signals.
 ///
-/// It takes time as an argument and draws randomness from a seeded stream: the same signals and ticks give the same anomalies.
+/// It takes time as an argument and draws randomness from a seeded stream: the same signals and
+/// ticks give the same anomalies.
 #[derive(Clone, Debug)]
 pub struct Detector {
     settings: DetectionSettings,
@@ -42,7 +46,8 @@ pub struct Detector {
     recent: Option<CachedAttribution>,
 }
 
-/// The service of the last metric. Senders report many metrics at once, and those with the same resource belong to the same service.
+/// The service of the last metric. Senders report many metrics at once, and those with the same
+/// resource belong to the same service.
 #[derive(Clone, Debug)]
 struct CachedAttribution {
     resource: Resource,
@@ -84,7 +89,8 @@ impl Detector {
         self.directory.resolve(resource)
     }
 
-    /// Returns the workload that a signal describes. This need not be the sender, because collectors report on other workloads.
+    /// Returns the workload that a signal describes. This need not be the sender, because
+    /// collectors report on other workloads.
     ///
     /// # Errors
     /// Returns the reason if no workload can be identified.
@@ -106,18 +112,30 @@ impl Detector {
         self.lost.all()
     }
 
-    /// Processes a signal. Ignores non-finite values and out-of-order points, and counts signals that belong to no workload.
+    /// Processes a signal. Ignores non-finite values and out-of-order points, and counts signals
+    /// that belong to no workload.
     pub fn observe(&mut self, signal: &Signal) {
         let directory = &self.directory;
-        if self.alerts.observe(signal, |resource| directory.resolve(resource).unwrap_or_else(|_| resource.service.clone())) {
+        if self.alerts.observe(signal, |resource| {
+            directory
+                .resolve(resource)
+                .unwrap_or_else(|_| resource.service.clone())
+        }) {
             return;
         }
         // Flows are used only for the service graph. Metrics already count the same calls.
         if matches!(signal, Signal::Flow(_)) {
             return;
         }
-        let (resource, at, is_metric) = (subject(signal), signal.at(), matches!(signal, Signal::Metric(_)));
-        let recent = self.recent.take().filter(|recent| is_metric && recent.at == at && recent.resource == *resource);
+        let (resource, at, is_metric) = (
+            subject(signal),
+            signal.at(),
+            matches!(signal, Signal::Metric(_)),
+        );
+        let recent = self
+            .recent
+            .take()
+            .filter(|recent| is_metric && recent.at == at && recent.resource == *resource);
         let (service, kept) = match recent {
             Some(recent) => (recent.service, Some(recent.resource)),
             None => match self.attribute(signal, &resource) {
@@ -125,26 +143,38 @@ impl Detector {
                 None => return,
             },
         };
-        let Some(state) = self.services.get_mut(&service) else { return };
+        let Some(state) = self.services.get_mut(&service) else {
+            return;
+        };
         match signal {
-            Signal::Metric(point) => state.observe_metric(point, &resource, &self.settings, &mut self.changes),
-            Signal::Log(log) => state.observe_log(log, &resource, &self.settings, &mut self.changes),
+            Signal::Metric(point) => {
+                state.observe_metric(point, &resource, &self.settings, &mut self.changes)
+            }
+            Signal::Log(log) => {
+                state.observe_log(log, &resource, &self.settings, &mut self.changes)
+            }
             Signal::Event(event) => state.observe_security(event),
             Signal::Span(span) => state.observe_span(span),
             Signal::Flow(_) => {}
         }
         if is_metric {
-            self.recent = Some(CachedAttribution { resource: kept.unwrap_or_else(|| resource.into_owned()), at, service });
+            self.recent = Some(CachedAttribution {
+                resource: kept.unwrap_or_else(|| resource.into_owned()),
+                at,
+                service,
+            });
         }
     }
 
-    /// Finds the service of a signal and records that it reports. Returns `None` if the signal belongs to no workload, or if there are too
-    /// many services.
+    /// Finds the service of a signal and records that it reports. Returns `None` if the signal
+    /// belongs to no workload, or if there are too many services.
     fn attribute(&mut self, signal: &Signal, resource: &Resource) -> Option<ServiceId> {
         let at = signal.at();
         let is_other = is_other_object(resource);
         let service = match self.directory.attribute(resource, at) {
-            Ok(service) if is_other && !self.knows(&service) && !self.has_seen(&service) => Err(Unattributed::Nameless),
+            Ok(service) if is_other && !self.knows(&service) && !self.has_seen(&service) => {
+                Err(Unattributed::Nameless)
+            }
             found => found,
         };
         let is_metric = matches!(signal, Signal::Metric(_));
@@ -160,7 +190,12 @@ impl Detector {
         if !self.make_room(&service, at) {
             return None;
         }
-        self.services.get_mut(&service)?.observe_resource(resource, at, is_metric, &mut self.changes);
+        self.services.get_mut(&service)?.observe_resource(
+            resource,
+            at,
+            is_metric,
+            &mut self.changes,
+        );
         Some(service)
     }
 
@@ -169,18 +204,26 @@ impl Detector {
             return true;
         }
         if self.services.len() >= self.settings.services_max {
-            self.services.retain(|_, s| at.since_ms(s.last_seen()) < SILENT_MS);
+            self.services
+                .retain(|_, s| at.since_ms(s.last_seen()) < SILENT_MS);
         }
         if self.services.len() >= self.settings.services_max {
             self.left_out += 1;
             return false;
         }
-        self.services.insert(service.clone(), ServiceState::new(service.clone(), &self.settings));
-        self.namespaces.entry((service.cluster.clone(), service.name.clone())).or_default().insert(service.namespace.clone());
+        self.services.insert(
+            service.clone(),
+            ServiceState::new(service.clone(), &self.settings),
+        );
+        self.namespaces
+            .entry((service.cluster.clone(), service.name.clone()))
+            .or_default()
+            .insert(service.namespace.clone());
         true
     }
 
-    /// Closes the window and returns all active anomalies. If less than 80 % of an interval has passed, which allows for jitter, returns the previous result.
+    /// Closes the window and returns all active anomalies. If less than 80 % of an interval has
+    /// passed, which allows for jitter, returns the previous result.
     pub fn tick(&mut self, now: Timestamp) -> Vec<Anomaly> {
         self.recent = None;
         let closed = *self.closed.get_or_insert(now);
@@ -195,28 +238,46 @@ impl Detector {
             found.append(&mut state.close(now, &self.settings, &mut self.records));
         }
         self.active = found.into_iter().map(|f| self.resolve_peer(f)).collect();
-        self.active.extend(self.alerts.anomalies(now, &self.services));
+        self.active
+            .extend(self.alerts.anomalies(now, &self.services));
         self.active.clone()
     }
 
     fn estimate_delays(&mut self, now: Timestamp) {
-        let delays: Vec<i64> = self.services.values_mut().filter_map(|state| state.arrival_mut().close(now)).collect();
-        let Some(usual_ms) = median(delays) else { return };
+        let delays: Vec<i64> = self
+            .services
+            .values_mut()
+            .filter_map(|state| state.arrival_mut().close(now))
+            .collect();
+        let Some(usual_ms) = median(delays) else {
+            return;
+        };
         for state in self.services.values_mut() {
-            state.arrival_mut().estimate(usual_ms, self.settings.interval_ms);
+            state
+                .arrival_mut()
+                .estimate(usual_ms, self.settings.interval_ms);
         }
-        let metrics = self.services.values().map(ServiceState::arrival).filter(|arrival| arrival.has_metrics());
+        let metrics = self
+            .services
+            .values()
+            .map(ServiceState::arrival)
+            .filter(|arrival| arrival.has_metrics());
         self.late_ms = median(metrics.map(Arrival::late_ms).collect()).unwrap_or(0);
     }
 
     /// How often services usually report the requests that they serve.
     #[must_use]
     pub fn interval_ms(&self) -> i64 {
-        let intervals = self.services.values().filter_map(ServiceState::requests_every_ms).collect();
+        let intervals = self
+            .services
+            .values()
+            .filter_map(ServiceState::requests_every_ms)
+            .collect();
         median(intervals).unwrap_or(self.settings.interval_ms)
     }
 
-    /// Returns `now` minus the usual delay of metrics. Compare metrics with other data as of this time, because they do not show later events yet.
+    /// Returns `now` minus the usual delay of metrics. Compare metrics with other data as of this
+    /// time, because they do not show later events yet.
     #[must_use]
     pub const fn seen_until(&self, now: Timestamp) -> Timestamp {
         now.plus_ms(-self.late_ms)
@@ -228,47 +289,74 @@ impl Detector {
         Anomaly { peer, ..anomaly }
     }
 
-    /// Resolves the name that a caller uses for its callee. Tries the directory, then the forms `name`, `name.namespace` and `namespace/name`, preferring the caller's namespace. Hosts outside the cluster get no namespace.
+    /// Resolves the name that a caller uses for its callee. Tries the directory, then the forms
+    /// `name`, `name.namespace` and `namespace/name`, preferring the caller's namespace. Hosts
+    /// outside the cluster get no namespace.
     #[must_use]
     pub fn callee(&self, caller: &ServiceId, text: &str) -> ServiceId {
         if let Some(workload) = self.directory.callee(caller, text) {
             return workload.clone();
         }
-        let known = |name: &str| self.namespaces.get(&(caller.cluster.clone(), name.to_owned()));
-        let of = |namespace: &str, name: &str| ServiceId::new(caller.cluster.clone(), namespace, name);
+        let known = |name: &str| {
+            self.namespaces
+                .get(&(caller.cluster.clone(), name.to_owned()))
+        };
+        let of =
+            |namespace: &str, name: &str| ServiceId::new(caller.cluster.clone(), namespace, name);
         if let Some(namespaces) = known(text) {
-            let namespace = namespaces.get(&caller.namespace).or_else(|| namespaces.first());
+            let namespace = namespaces
+                .get(&caller.namespace)
+                .or_else(|| namespaces.first());
             return of(namespace.unwrap_or(&caller.namespace), text);
         }
         if let Some((namespace, name)) = text.split_once('/') {
             return of(namespace, name);
         }
-        let Some((name, rest)) = text.split_once('.') else { return of(&caller.namespace, text) };
+        let Some((name, rest)) = text.split_once('.') else {
+            return of(&caller.namespace, text);
+        };
         let (namespace, domain) = rest.split_once('.').unwrap_or((rest, ""));
-        let is_within = domain == "svc" || domain.starts_with("svc.") || known(name).is_some_and(|n| n.contains(namespace));
-        if is_within { of(namespace, name) } else { of("", text) }
+        let is_within = domain == "svc"
+            || domain.starts_with("svc.")
+            || known(name).is_some_and(|n| n.contains(namespace));
+        if is_within {
+            of(namespace, name)
+        } else {
+            of("", text)
+        }
     }
 
     /// Returns the latest readings of a service. They are empty if the service is unknown.
     #[must_use]
     pub fn readings(&self, service: &ServiceId, now: Timestamp) -> Readings {
-        self.services.get(service).map_or_else(Readings::default, |s| s.readings(now, &self.settings, self.changes.revision(service)))
+        self.services
+            .get(service)
+            .map_or_else(Readings::default, |s| {
+                s.readings(now, &self.settings, self.changes.revision(service))
+            })
     }
 
-    /// Returns when the requests that a service serves were last reported, and the usual time between two reports in ms.
+    /// Returns when the requests that a service serves were last reported, and the usual time
+    /// between two reports in ms.
     #[must_use]
     pub fn requests_reported(&self, service: &ServiceId) -> Option<(Timestamp, i64)> {
         self.services.get(service)?.requests_reported()
     }
 
-    /// Returns the services that report the requests that they serve, and for which the detector would report unusual values.
+    /// Returns the services that report the requests that they serve, and for which the detector
+    /// would report unusual values.
     #[must_use]
     pub fn monitored_services(&self, now: Timestamp) -> BTreeSet<ServiceId> {
-        self.services.iter().filter(|(_, state)| state.is_monitored(now, &self.settings)).map(|(service, _)| service.clone()).collect()
+        self.services
+            .iter()
+            .filter(|(_, state)| state.is_monitored(now, &self.settings))
+            .map(|(service, _)| service.clone())
+            .collect()
     }
 
-    /// Returns the highest burn rate of a service's error budgets, as a multiple of the rate that the objective allows. The values come
-    /// from the recording rules of the objectives. Returns `None` if there are none.
+    /// Returns the highest burn rate of a service's error budgets, as a multiple of the rate that
+    /// the objective allows. The values come from the recording rules of the objectives. Returns
+    /// `None` if there are none.
     #[must_use]
     pub fn burn_rate(&self, service: &ServiceId, now: Timestamp) -> Option<f64> {
         self.services.get(service)?.burn_rate(now, &self.settings)
@@ -283,7 +371,9 @@ impl Detector {
     /// The series of a service with their history and baseline.
     #[must_use]
     pub fn series_of(&self, service: &ServiceId) -> Vec<SeriesView> {
-        self.services.get(service).map_or_else(Vec::new, |s| s.series().map(Series::view).collect())
+        self.services
+            .get(service)
+            .map_or_else(Vec::new, |s| s.series().map(Series::view).collect())
     }
 
     /// Every service seen, sorted.
@@ -297,14 +387,21 @@ impl Detector {
         self.services.get(service)?.long_window_use()
     }
 
-    /// Returns how long a service has had no requests, up to the last tick. Time counts only while `replicas` pods report their requests.
+    /// Returns how long a service has had no requests, up to the last tick. Time counts only while
+    /// `replicas` pods report their requests.
     pub fn idleness(&mut self, service: &ServiceId, replicas: u32) -> Option<Idleness> {
-        Some(self.services.get_mut(service)?.idleness(replicas, self.closed?, &self.settings))
+        Some(
+            self.services
+                .get_mut(service)?
+                .idleness(replicas, self.closed?, &self.settings),
+        )
     }
 
     /// Returns the number of points dropped because a limit was reached.
     #[must_use]
     pub fn left_out(&self) -> u64 {
-        self.left_out + self.alerts.left_out + self.services.values().map(|s| s.left_out).sum::<u64>()
+        self.left_out
+            + self.alerts.left_out
+            + self.services.values().map(|s| s.left_out).sum::<u64>()
     }
 }

@@ -20,17 +20,30 @@ impl Distribution {
         all
     }
 
-    /// Subtracts an earlier histogram, which may have other bounds. Returns `None` if any count decreased.
+    /// Subtracts an earlier histogram, which may have other bounds. Returns `None` if any count
+    /// decreased.
     ///
     /// The result has only those bounds for which the earlier cumulative count is known.
-    pub fn added(bounds: &[f64], counts: &[u64], bounds_before: &[f64], counts_before: &[u64]) -> Option<Self> {
+    pub fn added(
+        bounds: &[f64],
+        counts: &[u64],
+        bounds_before: &[f64],
+        counts_before: &[u64],
+    ) -> Option<Self> {
         let mut added = Self::default();
         let (mut now, mut parted) = (0_u64, 0_u64);
-        let mut before = BucketCursor { bounds: bounds_before, counts: counts_before, next: 0, count: 0 };
+        let mut before = BucketCursor {
+            bounds: bounds_before,
+            counts: counts_before,
+            next: 0,
+            count: 0,
+        };
         for (i, count) in counts.iter().enumerate() {
             now = now.saturating_add(*count);
             let upper = bounds.get(i).copied().unwrap_or(f64::INFINITY);
-            let Some(then) = before.below(upper) else { continue };
+            let Some(then) = before.below(upper) else {
+                continue;
+            };
             let more = now.checked_sub(then)?;
             added.add(upper, more.checked_sub(parted)?);
             parted = more;
@@ -52,7 +65,9 @@ impl Distribution {
         self.count = self.count.saturating_add(count);
         match self.buckets.binary_search_by(|b| b.0.total_cmp(&upper)) {
             Ok(i) => self.buckets[i].1 = self.buckets[i].1.saturating_add(count),
-            Err(i) if self.buckets.len() < Self::BUCKETS_MAX => self.buckets.insert(i, (upper, count)),
+            Err(i) if self.buckets.len() < Self::BUCKETS_MAX => {
+                self.buckets.insert(i, (upper, count))
+            }
             Err(i) => {
                 let near = i.min(self.buckets.len() - 1);
                 self.buckets[near].1 = self.buckets[near].1.saturating_add(count);
@@ -72,7 +87,8 @@ impl Distribution {
         }
     }
 
-    /// Returns a quantile, interpolated linearly within its bucket. For the overflow bucket, returns the lower bound.
+    /// Returns a quantile, interpolated linearly within its bucket. For the overflow bucket,
+    /// returns the lower bound.
     #[must_use]
     pub fn quantile(&self, q: f64) -> Option<f64> {
         if self.count == 0 {
@@ -106,16 +122,22 @@ struct BucketCursor<'a> {
 }
 
 impl BucketCursor<'_> {
-    /// Returns the number of observations up to `upper`. It is known only at a bucket bound or within an empty bucket.
+    /// Returns the number of observations up to `upper`. It is known only at a bucket bound or
+    /// within an empty bucket.
     fn below(&mut self, upper: f64) -> Option<u64> {
         // Allow for rounding, because a rescaled histogram recomputes the same bounds.
         let reach = upper + upper.abs() * 1e-9;
-        while self.next < self.counts.len() && self.bounds.get(self.next).copied().unwrap_or(f64::INFINITY) <= reach {
+        while self.next < self.counts.len()
+            && self.bounds.get(self.next).copied().unwrap_or(f64::INFINITY) <= reach
+        {
             self.count = self.count.saturating_add(self.counts[self.next]);
             self.next += 1;
         }
-        let at_a_bound =
-            self.next == self.counts.len() || self.next.checked_sub(1).is_some_and(|last| upper - self.bounds[last] <= upper.abs() * 1e-9);
+        let at_a_bound = self.next == self.counts.len()
+            || self
+                .next
+                .checked_sub(1)
+                .is_some_and(|last| upper - self.bounds[last] <= upper.abs() * 1e-9);
         (at_a_bound || self.counts[self.next] == 0).then_some(self.count)
     }
 }

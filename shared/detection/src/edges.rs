@@ -30,7 +30,11 @@ struct PendingSpans {
 
 impl PendingSpans {
     fn insert(&mut self, span: &str, service: &ServiceId) {
-        if self.services.insert(span.to_owned(), service.clone()).is_none() {
+        if self
+            .services
+            .insert(span.to_owned(), service.clone())
+            .is_none()
+        {
             self.order.push_back(span.to_owned());
         }
         if self.order.len() > SPANS_MAX
@@ -42,7 +46,8 @@ impl PendingSpans {
 }
 
 impl EdgeFinder {
-    /// Adds the calls that this signal reports or completes to the graph. `detector` maps the signal to a service.
+    /// Adds the calls that this signal reports or completes to the graph. `detector` maps the
+    /// signal to a service.
     pub fn observe(&mut self, signal: &Signal, graph: &mut ServiceGraph, detector: &Detector) {
         if let Signal::Span(span) = signal
             && let Ok(service) = detector.resolve(&span.resource)
@@ -58,7 +63,14 @@ impl EdgeFinder {
 
     /// Returns false for an unchanged flow counter, which means that there was no call.
     fn is_new(&mut self, signal: &Signal, caller: &ServiceId, callee: &ServiceId) -> bool {
-        let Signal::Flow(NetworkFlow { bytes, total_since: Some(_), .. }) = signal else { return true };
+        let Signal::Flow(NetworkFlow {
+            bytes,
+            total_since: Some(_),
+            ..
+        }) = signal
+        else {
+            return true;
+        };
         if self.totals.len() >= TOTALS_MAX {
             self.totals.clear();
         }
@@ -94,7 +106,10 @@ mod tests {
 
     fn span(service: &str, kind: SpanKind, id: &str, parent: &str) -> Signal {
         Signal::Span(Span {
-            resource: Resource { service: ServiceId::new("c", "n", service), ..Resource::default() },
+            resource: Resource {
+                service: ServiceId::new("c", "n", service),
+                ..Resource::default()
+            },
             trace_id: "t".into(),
             span_id: id.into(),
             parent_span_id: parent.into(),
@@ -113,14 +128,20 @@ mod tests {
         for client_first in [true, false] {
             let (mut finder, mut graph) = (EdgeFinder::default(), ServiceGraph::default());
             let detector = Detector::new(DetectionSettings::default());
-            let mut sides = [span("web", SpanKind::Client, "1", "0"), span("cart", SpanKind::Server, "2", "1")];
+            let mut sides = [
+                span("web", SpanKind::Client, "1", "0"),
+                span("cart", SpanKind::Server, "2", "1"),
+            ];
             if !client_first {
                 sides.reverse();
             }
             for side in &sides {
                 finder.observe(side, &mut graph, &detector);
             }
-            assert_eq!(graph.callees(&ServiceId::new("c", "n", "web")), [ServiceId::new("c", "n", "cart")]);
+            assert_eq!(
+                graph.callees(&ServiceId::new("c", "n", "web")),
+                [ServiceId::new("c", "n", "cart")]
+            );
         }
     }
 
@@ -130,11 +151,25 @@ mod tests {
         let (mut finder, mut graph) = (EdgeFinder::default(), ServiceGraph::default());
         let id = |name| ServiceId::new("c", "n", name);
         for (minute, bytes) in [(1, 640.0), (2, 640.0), (3, 700.0)] {
-            let resource = Resource { service: id("web"), ..Resource::default() };
-            let flow = NetworkFlow { resource, peer: id("cart"), at: Timestamp(minute * 60_000), bytes, total_since: Some(Timestamp(0)) };
+            let resource = Resource {
+                service: id("web"),
+                ..Resource::default()
+            };
+            let flow = NetworkFlow {
+                resource,
+                peer: id("cart"),
+                at: Timestamp(minute * 60_000),
+                bytes,
+                total_since: Some(Timestamp(0)),
+            };
             finder.observe(&Signal::Flow(flow), &mut graph, &detector);
         }
-        let calls: Vec<_> = graph.snapshot().calls.into_iter().map(|call| call.count).collect();
+        let calls: Vec<_> = graph
+            .snapshot()
+            .calls
+            .into_iter()
+            .map(|call| call.count)
+            .collect();
         assert_eq!(calls, [2]);
     }
 }

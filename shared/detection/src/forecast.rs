@@ -1,7 +1,8 @@
 //! Fits a robust line through recent points, to forecast when a limit will be reached.
 //!
-//! Slope: the median of all pairwise slopes (H. Theil, 1950; P. K. Sen, "Estimates of the regression coefficient based on Kendall's
-//! tau", JASA 63, 1968), which tolerates 29 % of outliers; its lower confidence bound is Sen's, by rank.
+//! Slope: the median of all pairwise slopes (H. Theil, 1950; P. K. Sen, "Estimates of the
+//! regression coefficient based on Kendall's tau", JASA 63, 1968), which tolerates 29 % of
+//! outliers; its lower confidence bound is Sen's, by rank.
 
 use crate::baseline::{MAD_TO_SIGMA, median};
 use picket_core::time::Timestamp;
@@ -10,15 +11,19 @@ use std::collections::VecDeque;
 const POINTS_MIN: usize = 6;
 /// Longer inputs are sampled evenly, because the number of pairs grows quadratically.
 const POINTS_MAX: usize = 48;
-/// Normal quantile of the slope's one-sided 90 % bound. It can be lenient because callers also require a minimum change.
+/// Normal quantile of the slope's one-sided 90 % bound. It can be lenient because callers also
+/// require a minimum change.
 const Z: f64 = 1.28;
-/// Lookback lengths in points. The short one detects fast changes early, and the long one detects slow changes.
+/// Lookback lengths in points. The short one detects fast changes early, and the long one detects
+/// slow changes.
 const LOOKBACKS: [usize; 3] = [6, 24, 96];
 
-/// Minimum change, in standard deviations of a point. The ends of a line through six points have an error of about 1.4.
+/// Minimum change, in standard deviations of a point. The ends of a line through six points have an
+/// error of about 1.4.
 const DEPTH_SIGMA: f64 = 6.0;
 
-/// Maximum share of a change that a single step may have. A larger step is a jump to another level, which does not continue.
+/// Maximum share of a change that a single step may have. A larger step is a jump to another level,
+/// which does not continue.
 const STEP_SHARE_MAX: f64 = 0.7;
 
 /// A trend continues while it keeps this share of its slope over `TREND_POINTS` points.
@@ -42,8 +47,11 @@ pub fn slope(points: impl ExactSizeIterator<Item = (Timestamp, f64)>) -> Option<
     let len = points.len();
     let stride = len.div_ceil(POINTS_MAX).max(1);
     // Sample from the end, so that the newest point is always included.
-    let points: Vec<_> =
-        points.enumerate().filter(|(i, p)| (len - 1 - i).is_multiple_of(stride) && p.1.is_finite()).map(|(_, p)| p).collect();
+    let points: Vec<_> = points
+        .enumerate()
+        .filter(|(i, p)| (len - 1 - i).is_multiple_of(stride) && p.1.is_finite())
+        .map(|(_, p)| p)
+        .collect();
     if points.len() < POINTS_MIN {
         return None;
     }
@@ -62,7 +70,11 @@ pub fn slope(points: impl ExactSizeIterator<Item = (Timestamp, f64)>) -> Option<
     let pairs = slopes.len() as f64;
     let low = (((pairs - spread) / 2.0).floor().max(0.0)) as usize;
     let high = (((pairs + spread) / 2.0).ceil()).min(pairs - 1.0) as usize;
-    Some(Slope { per_s, low_per_s: slopes[low], high_per_s: slopes[high] })
+    Some(Slope {
+        per_s,
+        low_per_s: slopes[low],
+        high_per_s: slopes[high],
+    })
 }
 
 /// A statistically significant change.
@@ -84,12 +96,22 @@ pub fn significant_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Opti
         let span_s = points.back()?.0.since_ms(first) as f64 / 1000.0;
         let slope = slope(recent.clone().copied())?;
         let depth = -slope.per_s * span_s;
-        let steepest = recent.clone().zip(recent.skip(1)).map(|(a, b)| a.1 - b.1).fold(0.0, f64::max);
-        (slope.high_per_s < 0.0 && depth >= least && depth >= DEPTH_SIGMA * noise && steepest < STEP_SHARE_MAX * depth)
+        let steepest = recent
+            .clone()
+            .zip(recent.skip(1))
+            .map(|(a, b)| a.1 - b.1)
+            .fold(0.0, f64::max);
+        (slope.high_per_s < 0.0
+            && depth >= least
+            && depth >= DEPTH_SIGMA * noise
+            && steepest < STEP_SHARE_MAX * depth)
             .then_some(-slope.per_s)
     };
     let per_s = LOOKBACKS.into_iter().filter_map(fall).reduce(f64::max)?;
-    Some(Trend { per_s, since: since(points, per_s).or(points.back().map(|p| p.0))? })
+    Some(Trend {
+        per_s,
+        since: since(points, per_s).or(points.back().map(|p| p.0))?,
+    })
 }
 
 /// Returns the earliest time from which the points have fallen without interruption.
@@ -98,15 +120,25 @@ fn since(points: &VecDeque<(Timestamp, f64)>, per_s: f64) -> Option<Timestamp> {
         let ((then, before), (at, value)) = (points[i - TREND_POINTS], points[*i]);
         before - value >= SLOPE_SHARE_MIN * per_s * at.since_ms(then) as f64 / 1_000.0
     };
-    let first = (TREND_POINTS..points.len()).rev().take_while(falls).last()?;
+    let first = (TREND_POINTS..points.len())
+        .rev()
+        .take_while(falls)
+        .last()?;
     Some(points[first].0)
 }
 
-/// Estimates the standard deviation of a point from the differences between neighbours, so that a trend or its onset does not inflate it.
+/// Estimates the standard deviation of a point from the differences between neighbours, so that a
+/// trend or its onset does not inflate it.
 fn noise(points: &VecDeque<(Timestamp, f64)>) -> f64 {
     let recent = points.range(points.len().saturating_sub(LOOKBACKS[2])..);
-    let mut steps: Vec<f64> = recent.clone().zip(recent.skip(1)).map(|(a, b)| b.1 - a.1).collect();
-    let Some(centre) = median(&mut steps) else { return 0.0 };
+    let mut steps: Vec<f64> = recent
+        .clone()
+        .zip(recent.skip(1))
+        .map(|(a, b)| b.1 - a.1)
+        .collect();
+    let Some(centre) = median(&mut steps) else {
+        return 0.0;
+    };
     steps.iter_mut().for_each(|s| *s = (*s - centre).abs());
     let widen = 1.0 + 4.0 / steps.len() as f64;
     MAD_TO_SIGMA * median(&mut steps).unwrap_or(0.0) / std::f64::consts::SQRT_2 * widen
@@ -115,7 +147,10 @@ fn noise(points: &VecDeque<(Timestamp, f64)>) -> f64 {
 /// As [`significant_fall`], upwards.
 #[must_use]
 pub fn significant_rise(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Trend> {
-    let turned = points.range(points.len().saturating_sub(LOOKBACKS[2])..).map(|(at, v)| (*at, -v)).collect();
+    let turned = points
+        .range(points.len().saturating_sub(LOOKBACKS[2])..)
+        .map(|(at, v)| (*at, -v))
+        .collect();
     significant_fall(&turned, least)
 }
 
@@ -129,7 +164,13 @@ mod tests {
 
     #[test]
     fn slope_is_robust_to_outliers() {
-        let points = line(40, |i| if i % 7 == 3 { 1e9 } else { 100.0 - 10.0 * i as f64 });
+        let points = line(40, |i| {
+            if i % 7 == 3 {
+                1e9
+            } else {
+                100.0 - 10.0 * i as f64
+            }
+        });
         let slope = slope(points.into_iter()).unwrap();
         assert!((slope.per_s + 2.0).abs() < 0.01, "{slope:?}");
         assert!(slope.high_per_s < 0.0);
@@ -139,14 +180,27 @@ mod tests {
     fn noise_has_no_significant_slope() {
         let points = line(40, |i| ((i * 7919) % 13) as f64);
         let slope = slope(points.into_iter()).unwrap();
-        assert!(slope.low_per_s <= 0.0 && slope.high_per_s >= 0.0, "{slope:?}");
+        assert!(
+            slope.low_per_s <= 0.0 && slope.high_per_s >= 0.0,
+            "{slope:?}"
+        );
     }
 
     #[test]
     fn a_fall_is_seen_within_a_few_points_of_its_start() {
-        let points: VecDeque<_> = line(60, |i| if i < 56 { 1_000.0 } else { 1_000.0 - 10.0 * (i - 55) as f64 }).into();
+        let points: VecDeque<_> = line(60, |i| {
+            if i < 56 {
+                1_000.0
+            } else {
+                1_000.0 - 10.0 * (i - 55) as f64
+            }
+        })
+        .into();
         let fall = significant_fall(&points, 10.0).unwrap();
-        assert!(fall.per_s > 1.0 && (54..=57).contains(&(fall.since.0 / 5_000)), "{fall:?}");
+        assert!(
+            fall.per_s > 1.0 && (54..=57).contains(&(fall.since.0 / 5_000)),
+            "{fall:?}"
+        );
         let noisy: VecDeque<_> = line(60, |i| 1_000.0 + ((i * 7919) % 5) as f64).into();
         assert_eq!(significant_fall(&noisy, 10.0), None);
         assert_eq!(significant_rise(&points, 10.0), None);
@@ -155,8 +209,16 @@ mod tests {
     #[test]
     fn level_shift_is_not_a_trend() {
         for after in 1..30 {
-            let points: VecDeque<_> = line(60, |i| if i < 60 - after { 0.45 } else { 0.98 } + 0.001 * ((i * 7919) % 5) as f64).into();
-            assert_eq!(significant_rise(&points, 0.02), None, "{after} points after it");
+            let points: VecDeque<_> = line(
+                60,
+                |i| if i < 60 - after { 0.45 } else { 0.98 } + 0.001 * ((i * 7919) % 5) as f64,
+            )
+            .into();
+            assert_eq!(
+                significant_rise(&points, 0.02),
+                None,
+                "{after} points after it"
+            );
         }
     }
 

@@ -1,6 +1,8 @@
 //! Measures how long a service has had no requests.
 //!
-//! An idle service is scaled to zero, so missing data must never count as zero requests. Idle time accumulates only while every desired pod reports its requests and there are none. Other observations affect it as follows:
+//! An idle service is scaled to zero, so missing data must never count as zero requests. Idle time
+//! accumulates only while every desired pod reports its requests and there are none. Other
+//! observations affect it as follows:
 //!
 //! | Observation | Effect on the idle time |
 //! |---|---|
@@ -10,7 +12,10 @@
 //! | No points: an outage of sender, collector or gateway, or a removed series, emitter or pod | Pauses it, and resets it after ten minutes |
 //! | A container restarted | Resets it, because unreported requests are lost |
 //!
-//! A short gap does not reset the idle time, because collectors, nodes and pods are replaced every few days and two weeks would never pass without a gap. The risk is small: the totals of a process that survives the gap include the requests during it. After ten minutes of silence, a pod and its totals are removed, so requests would go unnoticed.
+//! A short gap does not reset the idle time, because collectors, nodes and pods are replaced every
+//! few days and two weeks would never pass without a gap. The risk is small: the totals of a
+//! process that survives the gap include the requests during it. After ten minutes of silence, a
+//! pod and its totals are removed, so requests would go unnoticed.
 //!
 //! The state is a few numbers per service and counter. Points are not stored.
 
@@ -37,7 +42,11 @@ pub struct ReportRun {
 
 impl ReportRun {
     pub const fn begin(at: Timestamp) -> Self {
-        Self { from: at, until: at, spacing_ms: SPACING_FIRST_MS }
+        Self {
+            from: at,
+            until: at,
+            spacing_ms: SPACING_FIRST_MS,
+        }
     }
 
     pub fn report(&mut self, at: Timestamp) {
@@ -45,8 +54,11 @@ impl ReportRun {
         if spacing_ms > tolerated_ms.min(SPACING_MAX_MS) {
             self.from = at;
         }
-        // The interval grows in steps, so that one outage does not become usual. It shrinks slowly, because the containers of a pod may report in turn.
-        self.spacing_ms = spacing_ms.min(tolerated_ms).max(self.spacing_ms - self.spacing_ms / 10);
+        // The interval grows in steps, so that one outage does not become usual. It shrinks slowly,
+        // because the containers of a pod may report in turn.
+        self.spacing_ms = spacing_ms
+            .min(tolerated_ms)
+            .max(self.spacing_ms - self.spacing_ms / 10);
         self.until = at;
     }
 
@@ -57,7 +69,11 @@ impl ReportRun {
 
     /// Returns the intersection of two runs.
     pub fn common(self, other: Self) -> Self {
-        Self { from: self.from.max(other.from), until: self.until.min(other.until), spacing_ms: self.spacing_ms.max(other.spacing_ms) }
+        Self {
+            from: self.from.max(other.from),
+            until: self.until.min(other.until),
+            spacing_ms: self.spacing_ms.max(other.spacing_ms),
+        }
     }
 
     /// Returns the time of the last report.
@@ -92,7 +108,8 @@ pub struct Idleness {
     pub needed_ms: i64,
     /// The longest pause between two requests that was seen.
     pub longest_pause_ms: i64,
-    /// Whether requests are currently measured. If not, the other fields are from the last measurement.
+    /// Whether requests are currently measured. If not, the other fields are from the last
+    /// measurement.
     pub is_measured: bool,
 }
 
@@ -128,7 +145,8 @@ impl IdleTracker {
         self.pause_since = self.pause_since.max(Some(at));
     }
 
-    /// Adds the time that all pods have reported. Time after `now` is excluded, because a sender's clock may be wrong.
+    /// Adds the time that all pods have reported. Time after `now` is excluded, because a sender's
+    /// clock may be wrong.
     pub fn count(&mut self, reported: ReportRun, now: Timestamp) {
         let counted = *self.until.get_or_insert(reported.from);
         self.pause_since.get_or_insert(counted);
@@ -146,7 +164,12 @@ impl IdleTracker {
     /// `window_ms` is the minimum time after which a service is idle.
     pub fn idleness(&self, window_ms: i64, is_measured: bool) -> Idleness {
         let needed_ms = window_ms.max(PAUSE_FACTOR.saturating_mul(self.longest_pause_ms));
-        Idleness { quiet_ms: self.quiet_ms, needed_ms, longest_pause_ms: self.longest_pause_ms, is_measured }
+        Idleness {
+            quiet_ms: self.quiet_ms,
+            needed_ms,
+            longest_pause_ms: self.longest_pause_ms,
+            is_measured,
+        }
     }
 }
 
@@ -169,11 +192,27 @@ mod tests {
 
     #[test]
     fn detects_gaps_from_usual_interval() {
-        assert_eq!(reported([0, 1, 2, 5, 6]).from, at(0), "two reports were lost");
+        assert_eq!(
+            reported([0, 1, 2, 5, 6]).from,
+            at(0),
+            "two reports were lost"
+        );
         assert_eq!(reported([0, 1, 2, 6, 7]).from, at(6), "three were");
-        assert_eq!(reported((0..100).map(|n| 5 * n)).from, at(5), "every five minutes is a spacing, too, once it is known");
-        assert_eq!(reported([0, 1, 2, 32, 33, 63, 64]).from, at(63), "an outage does not make the next one usual");
-        assert_eq!(reported((0..100).map(|n| 90 * n)).from, at(99 * 90), "an hour and a half says nothing of the time between");
+        assert_eq!(
+            reported((0..100).map(|n| 5 * n)).from,
+            at(5),
+            "every five minutes is a spacing, too, once it is known"
+        );
+        assert_eq!(
+            reported([0, 1, 2, 32, 33, 63, 64]).from,
+            at(63),
+            "an outage does not make the next one usual"
+        );
+        assert_eq!(
+            reported((0..100).map(|n| 90 * n)).from,
+            at(99 * 90),
+            "an hour and a half says nothing of the time between"
+        );
     }
 
     #[test]
@@ -181,11 +220,23 @@ mod tests {
         let mut watch = IdleTracker::default();
         watch.count(reported(0..=100), at(100));
         watch.count(reported(108..=120), at(120));
-        assert_eq!(watch.idleness(0, true).quiet_ms, 112 * MINUTE_MS, "eight minutes are missing");
+        assert_eq!(
+            watch.idleness(0, true).quiet_ms,
+            112 * MINUTE_MS,
+            "eight minutes are missing"
+        );
         watch.count(reported(120..=130), at(125));
-        assert_eq!(watch.idleness(0, true).quiet_ms, 117 * MINUTE_MS, "future timestamps do not count");
+        assert_eq!(
+            watch.idleness(0, true).quiet_ms,
+            117 * MINUTE_MS,
+            "future timestamps do not count"
+        );
         watch.count(reported(136..=146), at(146));
-        assert_eq!(watch.idleness(0, true).quiet_ms, 10 * MINUTE_MS, "eleven minutes are missing");
+        assert_eq!(
+            watch.idleness(0, true).quiet_ms,
+            10 * MINUTE_MS,
+            "eleven minutes are missing"
+        );
     }
 
     #[test]
@@ -198,6 +249,13 @@ mod tests {
         watch.count(reported(60..=90), at(90));
         let minutes = |ms: i64| ms / MINUTE_MS;
         let of = |window| watch.idleness(window * MINUTE_MS, true);
-        assert_eq!((minutes(of(100).quiet_ms), minutes(of(100).needed_ms), minutes(of(500).needed_ms)), (30, 120, 500));
+        assert_eq!(
+            (
+                minutes(of(100).quiet_ms),
+                minutes(of(100).needed_ms),
+                minutes(of(500).needed_ms)
+            ),
+            (30, 120, 500)
+        );
     }
 }

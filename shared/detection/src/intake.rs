@@ -16,15 +16,16 @@ pub struct Intake {
     /// Translates Prometheus samples, in the same way for every consumer.
     exporters: Exporters,
     newest: Option<Timestamp>,
-    /// Whether metrics, spans or flows have arrived. Senders report these at an interval, so silence then means a gap.
+    /// Whether metrics, spans or flows have arrived. Senders report these at an interval, so
+    /// silence then means a gap.
     is_measured: bool,
     /// Whether the last pull returned nothing.
     is_drained: bool,
     unreadable: u64,
 }
 
-/// Decides when to update the baselines while old telemetry is read: once per interval of the telemetry's own time, however fast it
-/// arrives. Each update adds one point to the baselines.
+/// Decides when to update the baselines while old telemetry is read: once per interval of the
+/// telemetry's own time, however fast it arrives. Each update adds one point to the baselines.
 #[derive(Debug)]
 pub struct BacklogTicker {
     tick_ms: i64,
@@ -37,16 +38,24 @@ impl BacklogTicker {
     /// Starts from `last_tick`, the time of the last update of the baselines.
     #[must_use]
     pub const fn new(last_tick: Option<Timestamp>, tick_ms: i64, now: Timestamp) -> Self {
-        Self { tick_ms, now, last_tick, newest: None }
+        Self {
+            tick_ms,
+            now,
+            last_tick,
+            newest: None,
+        }
     }
 
-    /// Takes the time of the next signal. Returns the time for which the caller must update the baselines before it processes that signal.
+    /// Takes the time of the next signal. Returns the time for which the caller must update the
+    /// baselines before it processes that signal.
     pub fn advance(&mut self, at: Timestamp) -> Option<Timestamp> {
         if at > self.now || self.newest.is_some_and(|newest| at <= newest) {
             return None;
         }
         let over = self.newest.replace(at)?;
-        let is_due = self.last_tick.is_none_or(|last_tick| over.since_ms(last_tick) >= self.tick_ms);
+        let is_due = self
+            .last_tick
+            .is_none_or(|last_tick| over.since_ms(last_tick) >= self.tick_ms);
         is_due.then(|| *self.last_tick.insert(over))
     }
 
@@ -58,27 +67,46 @@ impl BacklogTicker {
 }
 
 impl Intake {
-    /// Consumes `telemetry.CLUSTER.>` (or `replay.CLUSTER.>`) under the durable name `NAME-CLUSTER`.
+    /// Consumes `telemetry.CLUSTER.>` (or `replay.CLUSTER.>`) under the durable name
+    /// `NAME-CLUSTER`.
     ///
-    /// A new name starts with the oldest telemetry that the bus keeps. A component that restarts under a new name therefore rebuilds its
-    /// baselines from the bus, and detectors need no snapshots on disk.
+    /// A new name starts with the oldest telemetry that the bus keeps. A component that restarts
+    /// under a new name therefore rebuilds its baselines from the bus, and detectors need no
+    /// snapshots on disk.
     #[must_use]
     pub fn new(name: &str, cluster: &ClusterName, replay: bool) -> Self {
         let token = clean_token(cluster.as_str());
         let root = if replay { "replay" } else { "telemetry" };
-        let subscription = Subscription { durable: format!("{}-{token}", clean_token(name)), filter: format!("{root}.{token}.>") };
-        Self { subscription, exporters: Exporters::default(), newest: None, is_measured: false, is_drained: false, unreadable: 0 }
+        let subscription = Subscription {
+            durable: format!("{}-{token}", clean_token(name)),
+            filter: format!("{root}.{token}.>"),
+        };
+        Self {
+            subscription,
+            exporters: Exporters::default(),
+            newest: None,
+            is_measured: false,
+            is_drained: false,
+            unreadable: 0,
+        }
     }
 
-    /// Passes every new signal to `each`, with Prometheus samples translated, and then acknowledges them. Returns the number of signals
-    /// received.
+    /// Passes every new signal to `each`, with Prometheus samples translated, and then acknowledges
+    /// them. Returns the number of signals received.
     ///
     /// # Errors
-    /// Returns an error if the bus is unavailable. Nothing is lost, because the bus delivers unacknowledged batches again.
-    pub async fn drain<B: Bus>(&mut self, bus: &B, mut each: impl FnMut(&Signal) + Send) -> PortResult<usize> {
+    /// Returns an error if the bus is unavailable. Nothing is lost, because the bus delivers
+    /// unacknowledged batches again.
+    pub async fn drain<B: Bus>(
+        &mut self,
+        bus: &B,
+        mut each: impl FnMut(&Signal) + Send,
+    ) -> PortResult<usize> {
         let deliveries = bus.pull(&self.subscription, PULL_MAX, 0).await?;
         self.is_drained = deliveries.is_empty();
-        let Some(last) = deliveries.last().map(|d| d.sequence) else { return Ok(0) };
+        let Some(last) = deliveries.last().map(|d| d.sequence) else {
+            return Ok(0);
+        };
         let mut signals = 0;
         for delivery in &deliveries {
             match &delivery.batch {
@@ -89,7 +117,10 @@ impl Intake {
                         signals += 1;
                         match self.exporters.read(signal) {
                             None => each(signal),
-                            Some(points) => points.into_iter().map(Signal::Metric).for_each(|signal| each(&signal)),
+                            Some(points) => points
+                                .into_iter()
+                                .map(Signal::Metric)
+                                .for_each(|signal| each(&signal)),
                         }
                     }
                 }
@@ -118,11 +149,14 @@ impl Intake {
         self.unreadable
     }
 
-    /// Returns whether the consumer has caught up: the newest signal is at most `lag_ms` old. A cluster that sends only alerts, events and
-    /// logs is silent while all is well, so for such a cluster it is enough that the last pull returned nothing.
+    /// Returns whether the consumer has caught up: the newest signal is at most `lag_ms` old. A
+    /// cluster that sends only alerts, events and logs is silent while all is well, so for such a
+    /// cluster it is enough that the last pull returned nothing.
     #[must_use]
     pub fn is_live(&self, now: Timestamp, lag_ms: i64) -> bool {
-        self.newest.is_some_and(|newest| now.since_ms(newest) <= lag_ms || (self.is_drained && !self.is_measured))
+        self.newest.is_some_and(|newest| {
+            now.since_ms(newest) <= lag_ms || (self.is_drained && !self.is_measured)
+        })
     }
 }
 
@@ -131,12 +165,22 @@ mod tests {
     use super::*;
     use picket_adapters::in_memory::InMemoryBus;
     use picket_core::action::Digest;
-    use picket_core::signal::{LogRecord, MetricPoint, MetricValue, Resource, SignalBatch, SignalKind};
+    use picket_core::signal::{
+        LogRecord, MetricPoint, MetricValue, Resource, SignalBatch, SignalKind,
+    };
     use std::collections::BTreeMap;
 
     async fn publish(bus: &InMemoryBus, kind: SignalKind, signal: Signal) {
-        let batch = SignalBatch { cluster: "east".into(), namespace: "shop".into(), kind, signals: vec![signal], replay: false };
-        bus.publish(&batch, &Digest::of(format!("{kind:?}").as_bytes())).await.unwrap();
+        let batch = SignalBatch {
+            cluster: "east".into(),
+            namespace: "shop".into(),
+            kind,
+            signals: vec![signal],
+            replay: false,
+        };
+        bus.publish(&batch, &Digest::of(format!("{kind:?}").as_bytes()))
+            .await
+            .unwrap();
     }
 
     #[tokio::test]
@@ -145,8 +189,13 @@ mod tests {
         let mut intake = Intake::new("test", &"east".into(), false);
         intake.drain(&bus, |_| ()).await.unwrap();
         assert!(!intake.is_live(hour, 20_000), "nothing was ever sent");
-        let alert =
-            LogRecord { resource: Resource::default(), at: Timestamp(0), severity: 17, body: String::new(), attributes: BTreeMap::new() };
+        let alert = LogRecord {
+            resource: Resource::default(),
+            at: Timestamp(0),
+            severity: 17,
+            body: String::new(),
+            attributes: BTreeMap::new(),
+        };
         publish(&bus, SignalKind::Logs, Signal::Log(alert)).await;
         assert_eq!(intake.drain(&bus, |_| ()).await.unwrap(), 1);
         assert!(!intake.is_live(hour, 20_000), "more backlog may follow");
@@ -170,11 +219,27 @@ mod tests {
     fn backlog_ticks_once_per_interval() {
         let looks = |times_s: &[i64]| {
             let mut backlog = BacklogTicker::new(None, 5_000, Timestamp(100_000));
-            times_s.iter().filter_map(|at| backlog.advance(Timestamp(at * 1_000))).map(|at| at.0 / 1_000).collect::<Vec<_>>()
+            times_s
+                .iter()
+                .filter_map(|at| backlog.advance(Timestamp(at * 1_000)))
+                .map(|at| at.0 / 1_000)
+                .collect::<Vec<_>>()
         };
-        assert_eq!(looks(&[10, 10, 40, 40, 70, 70]), [10, 40], "the last is still coming in");
+        assert_eq!(
+            looks(&[10, 10, 40, 40, 70, 70]),
+            [10, 40],
+            "the last is still coming in"
+        );
         assert_eq!(looks(&[10, 11, 12, 13, 14, 15, 16, 17]), [10, 15]);
-        assert_eq!(looks(&[10, 40, 20, 41, 45]), [10, 40], "late signals cause no tick");
-        assert_eq!(looks(&[10, 4_000, 20]), [10], "future timestamps are ignored");
+        assert_eq!(
+            looks(&[10, 40, 20, 41, 45]),
+            [10, 40],
+            "late signals cause no tick"
+        );
+        assert_eq!(
+            looks(&[10, 4_000, 20]),
+            [10],
+            "future timestamps are ignored"
+        );
     }
 }

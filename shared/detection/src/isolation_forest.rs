@@ -1,7 +1,8 @@
 //! Isolation Forest: unusual points are cut off from the rest by few random cuts.
 //!
-//! F. T. Liu, K. M. Ting, Z.-H. Zhou, "Isolation Forest", ICDM 2008: 100 trees on subsamples of 256; score `2^(-E[h(x)] / c(n))`.
-//! Trees are flat arrays; the randomness is a seeded ChaCha stream, so that the same rows and seed give the same forest.
+//! F. T. Liu, K. M. Ting, Z.-H. Zhou, "Isolation Forest", ICDM 2008: 100 trees on subsamples of
+//! 256; score `2^(-E[h(x)] / c(n))`. Trees are flat arrays; the randomness is a seeded ChaCha
+//! stream, so that the same rows and seed give the same forest.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
@@ -24,7 +25,11 @@ struct Node {
 }
 
 /// Placeholder for a node that has not been built yet.
-const UNGROWN: Node = Node { feature: LEAF, value: 0.0, left: 0 };
+const UNGROWN: Node = Node {
+    feature: LEAF,
+    value: 0.0,
+    left: 0,
+};
 
 /// Training data.
 struct Rows {
@@ -42,22 +47,26 @@ impl Rows {
 
     /// A feature and a cut between its extremes among these rows; `None` when all are alike.
     fn cut(&self, rows: &[u32], rng: &mut ChaCha8Rng) -> Option<(usize, f32)> {
-        // Only features that still vary can be cut: start at a random one and take the first that does.
+        // Only features that still vary can be cut: start at a random one and take the first that
+        // does.
         let start = below(rng, self.features);
-        let (feature, low, high) = (0..self.features).map(|k| (start + k) % self.features).find_map(|feature| {
-            let (mut low, mut high) = (f32::INFINITY, f32::NEG_INFINITY);
-            for row in rows {
-                let value = self.value(*row, feature);
-                // Faster than `min` and `max`, which handle NaN. There is no NaN here.
-                low = if value < low { value } else { low };
-                high = if value > high { value } else { high };
-            }
-            (low < high).then_some((feature, low, high))
-        })?;
+        let (feature, low, high) = (0..self.features)
+            .map(|k| (start + k) % self.features)
+            .find_map(|feature| {
+                let (mut low, mut high) = (f32::INFINITY, f32::NEG_INFINITY);
+                for row in rows {
+                    let value = self.value(*row, feature);
+                    // Faster than `min` and `max`, which handle NaN. There is no NaN here.
+                    low = if value < low { value } else { low };
+                    high = if value > high { value } else { high };
+                }
+                (low < high).then_some((feature, low, high))
+            })?;
         Some((feature, low + (high - low) * unit(rng)))
     }
 
-    /// Moves the rows at or below the cut to the front and returns their number. Swapping every row is cheaper than a branch that is mispredicted half of the time.
+    /// Moves the rows at or below the cut to the front and returns their number. Swapping every row
+    /// is cheaper than a branch that is mispredicted half of the time.
     fn partition(&self, rows: &mut [u32], feature: usize, cut: f32) -> usize {
         let mut split = 0;
         for i in 0..rows.len() {
@@ -77,7 +86,8 @@ pub struct IsolationForest {
     features: usize,
 }
 
-/// Average path length of an unsuccessful search in a binary search tree of `n` (Liu et al., eq. 1).
+/// Average path length of an unsuccessful search in a binary search tree of `n` (Liu et al., eq.
+/// 1).
 fn average_path(n: usize) -> f32 {
     const EULER: f64 = 0.577_215_664_9;
     match n {
@@ -100,21 +110,38 @@ fn unit(rng: &mut ChaCha8Rng) -> f32 {
 }
 
 impl IsolationForest {
-    /// Fits a forest, treating non-finite values as 0. Returns `None` if there are fewer than two rows, or if the rows are empty or differ in length.
+    /// Fits a forest, treating non-finite values as 0. Returns `None` if there are fewer than two
+    /// rows, or if the rows are empty or differ in length.
     #[must_use]
     pub fn fit<R: AsRef<[f32]>>(rows: &[R], seed: u64) -> Option<Self> {
         let features = rows.first()?.as_ref().len();
         if rows.len() < 2 || features == 0 || rows.iter().any(|r| r.as_ref().len() != features) {
             return None;
         }
-        let flat: Vec<f32> = rows.iter().flat_map(|r| r.as_ref().iter().map(|v| if v.is_finite() { *v } else { 0.0 })).collect();
+        let flat: Vec<f32> = rows
+            .iter()
+            .flat_map(|r| {
+                r.as_ref()
+                    .iter()
+                    .map(|v| if v.is_finite() { *v } else { 0.0 })
+            })
+            .collect();
         let sample = SUBSAMPLE.min(rows.len());
         let height = (sample as f32).log2().ceil() as u32;
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         // A tree with `sample` leaves has `sample - 1` inner nodes.
         let nodes = Vec::with_capacity(TREES * 2 * sample);
-        let mut forest = Self { nodes, roots: Vec::with_capacity(TREES), normal_path: average_path(sample), features };
-        let rows_of = Rows { flat, features, paths: (0..=sample).map(average_path).collect() };
+        let mut forest = Self {
+            nodes,
+            roots: Vec::with_capacity(TREES),
+            normal_path: average_path(sample),
+            features,
+        };
+        let rows_of = Rows {
+            flat,
+            features,
+            paths: (0..=sample).map(average_path).collect(),
+        };
         let mut sampled = vec![0; sample];
         let mut order: Vec<u32> = (0..rows.len() as u32).collect();
         for _ in 0..TREES {
@@ -134,21 +161,34 @@ impl IsolationForest {
 
     /// Depth is bounded by log2 of the subsample, so the recursion is too.
     fn grow(&mut self, at: u32, rows: &mut [u32], data: &Rows, height: u32, rng: &mut ChaCha8Rng) {
-        let cut = if height == 0 || rows.len() <= 1 { None } else { data.cut(rows, rng) };
+        let cut = if height == 0 || rows.len() <= 1 {
+            None
+        } else {
+            data.cut(rows, rng)
+        };
         let Some((feature, cut)) = cut else {
-            self.nodes[at as usize] = Node { feature: LEAF, value: data.paths[rows.len()], left: 0 };
+            self.nodes[at as usize] = Node {
+                feature: LEAF,
+                value: data.paths[rows.len()],
+                left: 0,
+            };
             return;
         };
         let split = data.partition(rows, feature, cut);
         let left = self.nodes.len() as u32;
         self.nodes.extend([UNGROWN, UNGROWN]);
-        self.nodes[at as usize] = Node { feature: feature as u32, value: cut, left };
+        self.nodes[at as usize] = Node {
+            feature: feature as u32,
+            value: cut,
+            left,
+        };
         let (lower, upper) = rows.split_at_mut(split);
         self.grow(left, lower, data, height - 1, rng);
         self.grow(left + 1, upper, data, height - 1, rng);
     }
 
-    /// How unusual a row is: towards 1 unusual, 0.5 and below usual. A row of another length scores 0.
+    /// How unusual a row is: towards 1 unusual, 0.5 and below usual. A row of another length
+    /// scores 0.
     #[must_use]
     pub fn score(&self, row: &[f32]) -> f32 {
         if row.len() != self.features || self.normal_path <= 0.0 {
@@ -171,8 +211,12 @@ impl IsolationForest {
     /// The score that a share `contamination` of these rows reaches or exceeds.
     #[must_use]
     pub fn threshold<R: AsRef<[f32]>>(&self, rows: &[R], contamination: f64) -> f32 {
-        let mut scores: Vec<f64> = rows.iter().map(|r| f64::from(self.score(r.as_ref()))).collect();
-        crate::baseline::quantile(&mut scores, 1.0 - contamination.clamp(0.0, 0.5)).unwrap_or(1.0) as f32
+        let mut scores: Vec<f64> = rows
+            .iter()
+            .map(|r| f64::from(self.score(r.as_ref())))
+            .collect();
+        crate::baseline::quantile(&mut scores, 1.0 - contamination.clamp(0.0, 0.5)).unwrap_or(1.0)
+            as f32
     }
 }
 
@@ -186,7 +230,9 @@ mod tests {
 
     fn cloud(n: usize, seed: u64) -> Vec<[f32; 4]> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        (0..n).map(|_| std::array::from_fn(|_| gaussian(&mut rng))).collect()
+        (0..n)
+            .map(|_| std::array::from_fn(|_| gaussian(&mut rng)))
+            .collect()
     }
 
     #[test]
@@ -196,9 +242,19 @@ mod tests {
             rows[i * 50] = [6.0, -6.0, 6.0, 5.0 + i as f32];
         }
         let forest = IsolationForest::fit(&rows, 7).unwrap();
-        let mut ranked: Vec<_> = rows.iter().enumerate().map(|(i, r)| (forest.score(r), i)).collect();
+        let mut ranked: Vec<_> = rows
+            .iter()
+            .enumerate()
+            .map(|(i, r)| (forest.score(r), i))
+            .collect();
         ranked.sort_by(|a, b| b.0.total_cmp(&a.0));
-        assert!(ranked[..10].iter().all(|(score, i)| i % 50 == 0 && *score > 0.6), "{:?}", &ranked[..12]);
+        assert!(
+            ranked[..10]
+                .iter()
+                .all(|(score, i)| i % 50 == 0 && *score > 0.6),
+            "{:?}",
+            &ranked[..12]
+        );
         assert!(ranked.iter().all(|(score, _)| (0.0..=1.0).contains(score)));
         let again = IsolationForest::fit(&rows, 7).unwrap();
         assert!(rows.iter().all(|r| forest.score(r) == again.score(r)));
@@ -211,7 +267,12 @@ mod tests {
         let rows = cloud(2_000, 3);
         let forest = IsolationForest::fit(&rows, 5).unwrap();
         let threshold = forest.threshold(&rows, 0.05);
-        let share = |rows: &[[f32; 4]]| rows.iter().filter(|r| forest.score(*r) >= threshold).count() as f64 / rows.len() as f64;
+        let share = |rows: &[[f32; 4]]| {
+            rows.iter()
+                .filter(|r| forest.score(*r) >= threshold)
+                .count() as f64
+                / rows.len() as f64
+        };
         assert!((share(&rows) - 0.05).abs() < 0.01, "{}", share(&rows));
         let unseen = share(&cloud(2_000, 4));
         assert!((0.02..0.09).contains(&unseen), "{unseen}");
@@ -223,7 +284,8 @@ mod tests {
         assert!(IsolationForest::fit(&[vec![1.0], vec![1.0, 2.0]], 1).is_none());
         let same = IsolationForest::fit(&[[1.0_f32, 2.0]; 40], 1).unwrap();
         assert!(same.score(&[1.0, 2.0]) <= 0.5 + 1e-6);
-        let odd = IsolationForest::fit(&[[f32::NAN, 1.0], [f32::INFINITY, 2.0], [0.0, 3.0]], 1).unwrap();
+        let odd =
+            IsolationForest::fit(&[[f32::NAN, 1.0], [f32::INFINITY, 2.0], [0.0, 3.0]], 1).unwrap();
         assert!(odd.score(&[f32::NAN, f32::NEG_INFINITY]).is_finite());
         assert_eq!(odd.score(&[1.0]), 0.0);
     }

@@ -16,7 +16,8 @@ const ROWS_MIN: usize = 64;
 const ROWS_MAX: usize = 512;
 /// Number of windows between refits.
 const REFIT_EVERY: u64 = 120;
-/// Lower bound on the threshold. Anomalies score well above 0.5 (Liu et al.), which the top 5 % of a calm service do not.
+/// Lower bound on the threshold. Anomalies score well above 0.5 (Liu et al.), which the top 5 % of
+/// a calm service do not.
 const SCORE_MIN: f32 = 0.62;
 
 #[derive(Copy, Clone, Debug, PartialEq)]
@@ -54,9 +55,19 @@ impl JointDetector {
         }
     }
 
-    /// Scores a window. `quiet` means that no other detector suspects the service. Only quiet windows are used for training or reported.
-    pub fn observe(&mut self, at: Timestamp, row: Features, quiet: bool, settings: &DetectionSettings) -> Option<JointAnomaly> {
-        let judged = self.forest.as_ref().map(|(forest, threshold)| (forest.score(&row), threshold.max(SCORE_MIN)));
+    /// Scores a window. `quiet` means that no other detector suspects the service. Only quiet
+    /// windows are used for training or reported.
+    pub fn observe(
+        &mut self,
+        at: Timestamp,
+        row: Features,
+        quiet: bool,
+        settings: &DetectionSettings,
+    ) -> Option<JointAnomaly> {
+        let judged = self
+            .forest
+            .as_ref()
+            .map(|(forest, threshold)| (forest.score(&row), threshold.max(SCORE_MIN)));
         let breach = quiet && judged.is_some_and(|(score, threshold)| score >= threshold);
         // Require one more window than the baselines do, because this is the weakest evidence.
         let active = self.gate.step(breach, at, settings.persistence + 1);
@@ -66,7 +77,8 @@ impl JointDetector {
         if quiet {
             self.keep(row);
         }
-        let due = self.rows.len() >= ROWS_MIN && (self.forest.is_none() || self.seen - self.fitted_at >= REFIT_EVERY);
+        let due = self.rows.len() >= ROWS_MIN
+            && (self.forest.is_none() || self.seen - self.fitted_at >= REFIT_EVERY);
         if due {
             self.fitted_at = self.seen;
             self.forest = IsolationForest::fit(&self.rows, self.seed ^ self.seen).map(|forest| {
@@ -75,7 +87,12 @@ impl JointDetector {
             });
         }
         let (score, threshold) = self.last.filter(|_| active && quiet)?;
-        Some(JointAnomaly { score, threshold, onset: self.gate.onset(), last_seen: self.gate.last_seen() })
+        Some(JointAnomaly {
+            score,
+            threshold,
+            onset: self.gate.onset(),
+            last_seen: self.gate.last_seen(),
+        })
     }
 
     /// Reservoir sampling biased towards recent data: each new window replaces a random one.
@@ -104,13 +121,32 @@ mod tests {
         for i in 0..600 {
             // Latency follows load, and so does CPU.
             let load = unit();
-            let row = [load, load + unit() * 0.05, 0.0, load + unit() * 0.05, 0.5 + unit() * 0.02, 0.0, load + unit() * 0.05];
-            flagged += usize::from(joint.observe(Timestamp(i * 5_000), row, true, &settings).is_some());
+            let row = [
+                load,
+                load + unit() * 0.05,
+                0.0,
+                load + unit() * 0.05,
+                0.5 + unit() * 0.02,
+                0.0,
+                load + unit() * 0.05,
+            ];
+            flagged += usize::from(
+                joint
+                    .observe(Timestamp(i * 5_000), row, true, &settings)
+                    .is_some(),
+            );
         }
         assert!(flagged <= 3, "{flagged} of 600 quiet windows were flagged");
         let odd = [0.02, 1.05, 0.0, 0.0, 0.9, 0.0, 1.05];
-        let found = (600..608).filter_map(|i| joint.observe(Timestamp(i * 5_000), odd, true, &settings)).next();
+        let found = (600..608)
+            .filter_map(|i| joint.observe(Timestamp(i * 5_000), odd, true, &settings))
+            .next();
         assert!(found.is_some(), "no load, yet slow");
-        assert!(joint.observe(Timestamp(609 * 5_000), odd, false, &settings).is_none(), "another detector reports it");
+        assert!(
+            joint
+                .observe(Timestamp(609 * 5_000), odd, false, &settings)
+                .is_none(),
+            "another detector reports it"
+        );
     }
 }

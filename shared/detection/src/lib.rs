@@ -1,6 +1,9 @@
-//! Detection: from telemetry to anomalies ([`Detector`]), from anomalies to incidents ([`Correlator`]).
+//! Detection: from telemetry to anomalies ([`Detector`]), from anomalies to incidents
+//! ([`Correlator`]).
 //!
-//! The crate is pure: time is an argument, randomness comes from a seeded ChaCha stream, and nothing waits or does I/O. It tolerates non-finite values, out-of-order points, gaps, resets and any number of senders.
+//! The crate is pure: time is an argument, randomness comes from a seeded ChaCha stream, and
+//! nothing waits or does I/O. It tolerates non-finite values, out-of-order points, gaps, resets and
+//! any number of senders.
 //!
 //! | part | method |
 //! |---|---|

@@ -23,7 +23,12 @@ pub(crate) struct Processes {
 
 impl Processes {
     /// Passes a point to the counter of its process. See [`Counter::advance`] for `sibling`.
-    pub(crate) fn advance(&mut self, at: Timestamp, value: &MetricValue, sibling: Option<Timestamp>) -> (Option<Increment>, Growth) {
+    pub(crate) fn advance(
+        &mut self,
+        at: Timestamp,
+        value: &MetricValue,
+        sibling: Option<Timestamp>,
+    ) -> (Option<Increment>, Growth) {
         if self.is_repeated(at, value) {
             return (None, Growth::None);
         }
@@ -40,8 +45,16 @@ impl Processes {
     }
 
     fn is_repeated(&mut self, at: Timestamp, value: &MetricValue) -> bool {
-        let (MetricValue::Sum { temporality: Temporality::Delta, start, .. }
-        | MetricValue::Histogram { temporality: Temporality::Delta, start, .. }) = value
+        let (MetricValue::Sum {
+            temporality: Temporality::Delta,
+            start,
+            ..
+        }
+        | MetricValue::Histogram {
+            temporality: Temporality::Delta,
+            start,
+            ..
+        }) = value
         else {
             return false;
         };
@@ -55,15 +68,20 @@ impl Processes {
         false
     }
 
-    /// Finds the process with this start time, or else its predecessor: the latest one that stopped reporting before then.
+    /// Finds the process with this start time, or else its predecessor: the latest one that stopped
+    /// reporting before then.
     fn find_process(&self, begun: Timestamp) -> Option<usize> {
-        let same = self.counters.iter().position(|c| c.start_time() == Some(begun));
+        let same = self
+            .counters
+            .iter()
+            .position(|c| c.start_time() == Some(begun));
         same.or_else(|| self.latest(|c| c.last_at().is_some_and(|last| last <= begun)))
     }
 
     fn begin(&mut self) -> usize {
         if self.counters.len() >= PROCESSES_MAX
-            && let Some(oldest) = (0..self.counters.len()).min_by_key(|n| self.counters[*n].last_at())
+            && let Some(oldest) =
+                (0..self.counters.len()).min_by_key(|n| self.counters[*n].last_at())
         {
             self.counters.swap_remove(oldest);
         }
@@ -72,14 +90,18 @@ impl Processes {
     }
 
     fn latest(&self, which: impl Fn(&Counter) -> bool) -> Option<usize> {
-        (0..self.counters.len()).filter(|n| which(&self.counters[*n])).min_by_key(|n| Reverse(self.counters[*n].last_at()))
+        (0..self.counters.len())
+            .filter(|n| which(&self.counters[*n]))
+            .min_by_key(|n| Reverse(self.counters[*n].last_at()))
     }
 
     /// Returns the time that all processes have reported, ignoring those that have stopped.
     pub(crate) fn reports(&self) -> Option<ReportRun> {
         let all = || self.counters.iter().filter_map(Counter::reports);
         let newest = all().map(|reports| reports.until()).max()?;
-        all().filter(|reports| reports.is_current(newest)).reduce(ReportRun::common)
+        all()
+            .filter(|reports| reports.is_current(newest))
+            .reduce(ReportRun::common)
     }
 }
 
@@ -87,9 +109,23 @@ impl Processes {
 mod tests {
     use super::*;
 
-    fn count(processes: &mut Processes, at_s: i64, total: f64, start_s: i64, temporality: Temporality) -> f64 {
-        let value = MetricValue::Sum { value: total, monotonic: true, temporality, start: Timestamp(start_s * 1_000) };
-        processes.advance(Timestamp(at_s * 1_000), &value, None).0.map_or(0.0, |step| step.count)
+    fn count(
+        processes: &mut Processes,
+        at_s: i64,
+        total: f64,
+        start_s: i64,
+        temporality: Temporality,
+    ) -> f64 {
+        let value = MetricValue::Sum {
+            value: total,
+            monotonic: true,
+            temporality,
+            start: Timestamp(start_s * 1_000),
+        };
+        processes
+            .advance(Timestamp(at_s * 1_000), &value, None)
+            .0
+            .map_or(0.0, |step| step.count)
     }
 
     #[test]
@@ -99,7 +135,13 @@ mod tests {
         // Two workers with thousands of requests each, of which every one serves ten a minute.
         for minute in 1..=10 {
             for (start_s, total) in [(1, 50_000.0), (2, 90_000.0)] {
-                added += count(&mut workers, 60 * minute + start_s, total + 10.0 * minute as f64, start_s, Temporality::Cumulative);
+                added += count(
+                    &mut workers,
+                    60 * minute + start_s,
+                    total + 10.0 * minute as f64,
+                    start_s,
+                    Temporality::Cumulative,
+                );
             }
         }
         assert_eq!(added, 2.0 * 10.0 * 9.0);

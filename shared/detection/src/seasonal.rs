@@ -1,6 +1,8 @@
 //! Recognises load swings that recur at the same time of day.
 //!
-//! A sparse profile stores the deviation from the rolling baseline for each slot of the period. A breach is ignored if the same slot had similar deviations in at least two earlier cycles. This applies only to load, so a nightly failure is still reported.
+//! A sparse profile stores the deviation from the rolling baseline for each slot of the period. A
+//! breach is ignored if the same slot had similar deviations in at least two earlier cycles. This
+//! applies only to load, so a nightly failure is still reported.
 
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -32,11 +34,17 @@ pub struct Season {
 impl Season {
     #[must_use]
     pub fn new(period_ms: i64) -> Self {
-        Self { period_ms: period_ms.max(SLOTS), slots: BTreeMap::new() }
+        Self {
+            period_ms: period_ms.max(SLOTS),
+            slots: BTreeMap::new(),
+        }
     }
 
     fn place(&self, at: Timestamp) -> (i64, i64) {
-        (at.0.div_euclid(self.period_ms), at.0.rem_euclid(self.period_ms) * SLOTS / self.period_ms)
+        (
+            at.0.div_euclid(self.period_ms),
+            at.0.rem_euclid(self.period_ms) * SLOTS / self.period_ms,
+        )
     }
 
     /// True when a deviation of this size has been seen at this time of earlier cycles.
@@ -45,7 +53,9 @@ impl Season {
         let (cycle, slot) = self.place(at);
         self.slots.get(&slot).is_some_and(|s| {
             let earlier = s.cycles - u32::from(s.cycle == cycle);
-            earlier >= CYCLES_MIN && s.offset * deviation > 0.0 && deviation.abs() <= SLACK * s.offset.abs()
+            earlier >= CYCLES_MIN
+                && s.offset * deviation > 0.0
+                && deviation.abs() <= SLACK * s.offset.abs()
         })
     }
 
@@ -57,7 +67,15 @@ impl Season {
         }
         let Some(known) = self.slots.get_mut(&slot) else {
             if large {
-                self.slots.insert(slot, Slot { offset: deviation, cycles: 1, cycle, peak: deviation });
+                self.slots.insert(
+                    slot,
+                    Slot {
+                        offset: deviation,
+                        cycles: 1,
+                        cycle,
+                        peak: deviation,
+                    },
+                );
             }
             return;
         };
@@ -76,7 +94,11 @@ impl Season {
                 known.offset += WEIGHT * (known.peak - known.offset);
             }
             let missed = cycle - known.cycle > 2;
-            known.cycles = if missed { 1 } else { known.cycles.saturating_add(1) };
+            known.cycles = if missed {
+                1
+            } else {
+                known.cycles.saturating_add(1)
+            };
             known.cycle = cycle;
             known.peak = deviation;
         }
@@ -104,6 +126,9 @@ mod tests {
         let fourth = Timestamp(3 * DAY + 7_200_000);
         assert!(season.expects(fourth, 0.9));
         assert!(!season.expects(fourth, 2.0), "larger than ever before");
-        assert!(!season.expects(Timestamp(3 * DAY + 14_400_000), 0.8), "another hour");
+        assert!(
+            !season.expects(Timestamp(3 * DAY + 14_400_000), 0.8),
+            "another hour"
+        );
     }
 }

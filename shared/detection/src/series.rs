@@ -10,7 +10,8 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// The kind of a series, which determines its scale, its minimum deviation and the smallest relevant change.
+/// The kind of a series, which determines its scale, its minimum deviation and the smallest
+/// relevant change.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SeriesKind {
     /// 95th percentile in ms, on a log scale because latencies are skewed.
@@ -27,7 +28,8 @@ pub(crate) enum SeriesKind {
     ErrorLogs,
 }
 
-/// Minimum number of points that a baseline covers, and that a breach must last before it becomes the new level.
+/// Minimum number of points that a baseline covers, and that a breach must last before it becomes
+/// the new level.
 const POINTS_MIN: i64 = 8;
 /// Added to a rate, in requests per second, so that the logarithm of zero is finite.
 const RATE_OFFSET: f64 = 0.1;
@@ -51,7 +53,8 @@ impl SeriesKind {
         }
     }
 
-    /// Returns the minimum standard deviation in scaled units. It covers variation that a short history misses, and the sampling noise of `samples` requests.
+    /// Returns the minimum standard deviation in scaled units. It covers variation that a short
+    /// history misses, and the sampling noise of `samples` requests.
     fn floor(self, expected: f64, samples: f64) -> f64 {
         let n = samples.max(1.0);
         match self {
@@ -79,7 +82,9 @@ impl SeriesKind {
             Self::ErrorRatio => up && value > usual + ERROR_INCREASE_MIN && value * samples >= 2.5,
             Self::CpuFraction if up => value > usual * 1.5 && value > usual + 0.2,
             Self::CpuFraction => value < usual * 0.4 && usual > 0.1,
-            Self::MemoryFraction => up && value > usual * 1.25 && value > usual + 0.15 && value > 0.6,
+            Self::MemoryFraction => {
+                up && value > usual * 1.25 && value > usual + 0.15 && value > 0.6
+            }
             Self::ErrorLogs => up && value > usual * 3.0 && value >= usual + 5.0,
         }
     }
@@ -154,7 +159,11 @@ impl Series {
             kind,
             up,
             down,
-            baseline: Baseline::new(settings.tau_ms(), settings.warmup_points, settings.warmup_ms),
+            baseline: Baseline::new(
+                settings.tau_ms(),
+                settings.warmup_points,
+                settings.warmup_ms,
+            ),
             season: kind.is_load().then(|| Season::new(settings.season_ms)),
             gate: Gate::default(),
             breach: None,
@@ -165,7 +174,13 @@ impl Series {
     }
 
     /// Records the value of one window, which is based on `samples` observations.
-    pub fn observe(&mut self, at: Timestamp, value: f64, samples: f64, settings: &DetectionSettings) {
+    pub fn observe(
+        &mut self,
+        at: Timestamp,
+        value: f64,
+        samples: f64,
+        settings: &DetectionSettings,
+    ) {
         if !value.is_finite() || self.history.back().is_some_and(|(last, _)| at <= *last) {
             return;
         }
@@ -176,7 +191,8 @@ impl Series {
         self.history.push_back((at, value));
         self.cadence.report(at);
         let every_ms = self.cadence.every_ms();
-        self.baseline.extend_time_constant(every_ms.saturating_mul(POINTS_MIN));
+        self.baseline
+            .extend_time_constant(every_ms.saturating_mul(POINTS_MIN));
 
         let scaled = self.kind.scaled(value);
         let centre = self.baseline.expected().unwrap_or(scaled);
@@ -184,7 +200,9 @@ impl Series {
         let breach = self.check_breach(at, value, scaled, settings);
         let strong = breach.is_some_and(|(_, score, ..)| score >= 2.0 * settings.threshold_sigma);
         let needed = match breach {
-            Some((_, _, value, usual)) if self.kind.is_slight(value, usual) => 2 * settings.persistence,
+            Some((_, _, value, usual)) if self.kind.is_slight(value, usual) => {
+                2 * settings.persistence
+            }
             _ if strong => settings.persistence.min(2),
             _ => settings.persistence,
         };
@@ -194,47 +212,76 @@ impl Series {
         }
         if let Some(season) = self.season.as_mut().filter(|_| self.baseline.is_warm()) {
             let deviation = scaled - centre;
-            season.note(at, deviation, deviation.abs() > 2.0 * self.baseline.sigma(floor));
+            season.note(
+                at,
+                deviation,
+                deviation.abs() > 2.0 * self.baseline.sigma(floor),
+            );
         }
-        // Do not learn during a breach, or the fault would become the baseline. A long breach is accepted as the new level.
-        let accepted =
-            self.gate.is_active() && at.since_ms(self.gate.onset()) > settings.accept_after_ms.max(every_ms.saturating_mul(POINTS_MIN));
+        // Do not learn during a breach, or the fault would become the baseline. A long breach is
+        // accepted as the new level.
+        let accepted = self.gate.is_active()
+            && at.since_ms(self.gate.onset())
+                > settings
+                    .accept_after_ms
+                    .max(every_ms.saturating_mul(POINTS_MIN));
         if !self.gate.is_suspect() || accepted {
             self.baseline.learn(at, scaled, floor);
         }
     }
 
-    fn check_breach(&self, at: Timestamp, value: f64, scaled: f64, settings: &DetectionSettings) -> Option<(Direction, f64, f64, f64)> {
+    fn check_breach(
+        &self,
+        at: Timestamp,
+        value: f64,
+        scaled: f64,
+        settings: &DetectionSettings,
+    ) -> Option<(Direction, f64, f64, f64)> {
         if !self.baseline.is_warm() {
             return None;
         }
         let centre = self.baseline.expected()?;
         let usual = self.kind.unscaled(centre);
         let deviation = scaled - centre;
-        let direction = if deviation > 0.0 { Direction::Up } else { Direction::Down };
+        let direction = if deviation > 0.0 {
+            Direction::Up
+        } else {
+            Direction::Down
+        };
         if direction == Direction::Down && self.down.is_none() {
             return None;
         }
         let score = deviation.abs() / self.baseline.sigma(self.kind.floor(usual, self.samples));
-        let out = score >= settings.threshold_sigma && self.kind.matters(value, usual, self.samples);
-        let excused = out && self.season.as_ref().is_some_and(|s| s.expects(at, deviation));
+        let out =
+            score >= settings.threshold_sigma && self.kind.matters(value, usual, self.samples);
+        let excused = out
+            && self
+                .season
+                .as_ref()
+                .is_some_and(|s| s.expects(at, deviation));
         (out && !excused).then_some((direction, score, value, usual))
     }
 
     /// Returns true until the series times out.
     pub fn is_recent(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
-        self.latest().is_some_and(|(at, _)| now.since_ms(at) <= self.cadence.timeout_ms(settings.stale_ms()))
+        self.latest()
+            .is_some_and(|(at, _)| now.since_ms(at) <= self.cadence.timeout_ms(settings.stale_ms()))
     }
 
-    /// Returns true while the last report of a slow sender is valid because the next is not overdue.
+    /// Returns true while the last report of a slow sender is valid because the next is not
+    /// overdue.
     pub fn still_holds(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
-        self.is_slow(settings) && self.latest().is_some_and(|(at, _)| now.since_ms(at) <= self.cadence.overdue_ms(0))
+        self.is_slow(settings)
+            && self
+                .latest()
+                .is_some_and(|(at, _)| now.since_ms(at) <= self.cadence.overdue_ms(0))
     }
 
-    /// Returns true while reports arrive in time and the baseline is warm. Only then does the absence of an anomaly mean that nothing is
-    /// wrong.
+    /// Returns true while reports arrive in time and the baseline is warm. Only then does the
+    /// absence of an anomaly mean that nothing is wrong.
     pub fn is_monitored(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
-        let is_in_time = |at: Timestamp| now.since_ms(at) <= self.cadence.overdue_ms(settings.stale_ms());
+        let is_in_time =
+            |at: Timestamp| now.since_ms(at) <= self.cadence.overdue_ms(settings.stale_ms());
         self.baseline.is_warm() && self.latest().is_some_and(|(at, _)| is_in_time(at))
     }
 
@@ -255,7 +302,15 @@ impl Series {
             Direction::Up => self.up,
             Direction::Down => self.down?,
         };
-        Some(ConfirmedBreach { symptom, direction, score, value, expected, onset: self.gate.onset(), last_seen: self.gate.last_seen() })
+        Some(ConfirmedBreach {
+            symptom,
+            direction,
+            score,
+            value,
+            expected,
+            onset: self.gate.onset(),
+            last_seen: self.gate.last_seen(),
+        })
     }
 
     pub const fn kind(&self) -> SeriesKind {
@@ -268,7 +323,9 @@ impl Series {
 
     /// Returns the baseline value in the series' unit.
     pub fn usual(&self) -> f64 {
-        self.baseline.expected().map_or(0.0, |e| self.kind.unscaled(e))
+        self.baseline
+            .expected()
+            .map_or(0.0, |e| self.kind.unscaled(e))
     }
 
     pub fn usual_if_known(&self) -> Option<f64> {

@@ -6,13 +6,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DetectionSettings {
-    /// Length of the rolling baseline; its time constant is half of it (the mean age of a plain window of that length).
+    /// Length of the rolling baseline; its time constant is half of it (the mean age of a plain
+    /// window of that length).
     pub baseline_window_ms: i64,
     /// Standard deviations from the baseline at which a value is a breach.
     pub threshold_sigma: f64,
     /// Share of a service's windows that the Isolation Forest may call unusual, 0..0.5.
     pub contamination: f64,
-    /// Consecutive breaches until an anomaly is raised; two are enough when the score is twice the threshold.
+    /// Consecutive breaches until an anomaly is raised; two are enough when the score is twice the
+    /// threshold.
     pub persistence: u32,
     /// Minimum number of windows before a baseline is used.
     pub warmup_points: u32,
@@ -36,7 +38,8 @@ pub struct DetectionSettings {
     pub memory_horizon_s: f64,
     /// Maximum number of services.
     pub services_max: usize,
-    /// Maximum number of series, and of counters, per service. Further points are dropped and counted.
+    /// Maximum number of series, and of counters, per service. Further points are dropped and
+    /// counted.
     pub series_max: usize,
     /// Points of history kept per series.
     pub history_max: usize,

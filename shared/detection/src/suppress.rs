@@ -16,7 +16,8 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// Records a window and returns whether the gate is active. `needed` consecutive breaches activate it, and two windows without one clear it.
+    /// Records a window and returns whether the gate is active. `needed` consecutive breaches
+    /// activate it, and two windows without one clear it.
     pub fn step(&mut self, breach: bool, at: Timestamp, needed: u32) -> bool {
         if breach {
             if self.breaches == 0 && !self.active {
@@ -73,8 +74,14 @@ mod tests {
         gate.step(true, Timestamp(60), 3);
         gate.step(true, Timestamp(61), 3);
         assert!(gate.step(true, Timestamp(62), 3));
-        assert_eq!((gate.onset(), gate.last_seen()), (Timestamp(60), Timestamp(62)));
-        assert!(gate.step(false, Timestamp(63), 3), "one quiet window does not end it");
+        assert_eq!(
+            (gate.onset(), gate.last_seen()),
+            (Timestamp(60), Timestamp(62))
+        );
+        assert!(
+            gate.step(false, Timestamp(63), 3),
+            "one quiet window does not end it"
+        );
         assert!(gate.step(true, Timestamp(64), 3));
         assert_eq!(gate.onset(), Timestamp(60));
         gate.step(false, Timestamp(65), 3);

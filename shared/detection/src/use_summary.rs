@@ -45,11 +45,19 @@ struct Generation {
 
 impl Generation {
     fn new(at: Timestamp) -> Self {
-        Self { first: at, last: at, cpu: vec![0; BUCKETS], cpu_count: 0, memory_max: None, points: 0 }
+        Self {
+            first: at,
+            last: at,
+            cpu: vec![0; BUCKETS],
+            cpu_count: 0,
+            memory_max: None,
+            points: 0,
+        }
     }
 }
 
-/// Two generations of half a window each. The older one is dropped as a whole, which bounds memory and expires old peaks.
+/// Two generations of half a window each. The older one is dropped as a whole, which bounds memory
+/// and expires old peaks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UsageHistory {
     now: Option<Generation>,
@@ -76,7 +84,11 @@ impl Coverage {
 
 impl UsageHistory {
     fn generation(&mut self, at: Timestamp, window_ms: i64) -> &mut Generation {
-        if self.now.as_ref().is_some_and(|g| at.since_ms(g.first) > window_ms / 2) {
+        if self
+            .now
+            .as_ref()
+            .is_some_and(|g| at.since_ms(g.first) > window_ms / 2)
+        {
             self.before = self.now.take();
         }
         let generation = self.now.get_or_insert_with(|| Generation::new(at));
@@ -86,7 +98,8 @@ impl UsageHistory {
 
     pub fn cpu(&mut self, at: Timestamp, cores: f64, window_ms: i64) {
         let generation = self.generation(at, window_ms);
-        let bucket = ((cores.max(SMALLEST_CORES) / SMALLEST_CORES).ln() / GROWTH.ln()).ceil() as usize;
+        let bucket =
+            ((cores.max(SMALLEST_CORES) / SMALLEST_CORES).ln() / GROWTH.ln()).ceil() as usize;
         generation.cpu[bucket.min(BUCKETS - 1)] += 1;
         generation.cpu_count += 1;
         self.cpu_read.take(at);
@@ -148,7 +161,10 @@ mod tests {
         let summary = long.summary().unwrap();
         let p95 = summary.cpu_p95_cores.unwrap();
         assert!((0.294..0.294 * 1.06).contains(&p95), "{p95}");
-        assert_eq!((summary.memory_max_bytes, summary.points, summary.hours), (Some(1e8 + 999.0), 1_000, 2));
+        assert_eq!(
+            (summary.memory_max_bytes, summary.points, summary.hours),
+            (Some(1e8 + 999.0), 1_000, 2)
+        );
         for i in 0..3 {
             long.memory(Timestamp(100_000_000 + i * 50_000_000), 5.0, 86_400_000);
         }
@@ -167,6 +183,10 @@ mod tests {
             long.window(at, 86_400_000);
         }
         let summary = long.summary().unwrap();
-        assert_eq!((summary.points, summary.hours), (5, 10), "of the last day five, and every fifth hour of two days");
+        assert_eq!(
+            (summary.points, summary.hours),
+            (5, 10),
+            "of the last day five, and every fifth hour of two days"
+        );
     }
 }

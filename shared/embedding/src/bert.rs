@@ -52,7 +52,11 @@ impl Config {
             ("num_hidden_layers", config.num_hidden_layers, 64),
             ("num_attention_heads", config.num_attention_heads, 256),
             ("intermediate_size", config.intermediate_size, 16_384),
-            ("max_position_embeddings", config.max_position_embeddings, 8192),
+            (
+                "max_position_embeddings",
+                config.max_position_embeddings,
+                8192,
+            ),
             ("type_vocab_size", config.type_vocab_size, 16),
         ];
         for (name, size, most) in sizes {
@@ -62,16 +66,31 @@ impl Config {
         }
         let (hidden, heads) = (config.hidden_size, config.num_attention_heads);
         if !hidden.is_multiple_of(heads) {
-            return Err(format!("hidden_size {hidden} is not a multiple of num_attention_heads {heads}"));
+            return Err(format!(
+                "hidden_size {hidden} is not a multiple of num_attention_heads {heads}"
+            ));
         }
         if config.hidden_act != "gelu" {
-            return Err(format!("hidden_act is {:?}; only \"gelu\" is supported", config.hidden_act));
+            return Err(format!(
+                "hidden_act is {:?}; only \"gelu\" is supported",
+                config.hidden_act
+            ));
         }
-        if config.position_embedding_type.as_deref().is_some_and(|kind| kind != "absolute") {
-            return Err(format!("position_embedding_type is {:?}; only \"absolute\" is supported", config.position_embedding_type));
+        if config
+            .position_embedding_type
+            .as_deref()
+            .is_some_and(|kind| kind != "absolute")
+        {
+            return Err(format!(
+                "position_embedding_type is {:?}; only \"absolute\" is supported",
+                config.position_embedding_type
+            ));
         }
         if !(0.0..1.0).contains(&config.layer_norm_eps) {
-            return Err(format!("layer_norm_eps is {}, not between 0 and 1", config.layer_norm_eps));
+            return Err(format!(
+                "layer_norm_eps is {}, not between 0 and 1",
+                config.layer_norm_eps
+            ));
         }
         Ok(config)
     }
@@ -99,18 +118,32 @@ impl Dense {
     }
 
     /// Fuses several linear layers with the same input into one that concatenates their outputs.
-    fn fused(weights: &Weights<'_>, names: &[&str], from: usize, to: usize) -> Result<Self, String> {
-        let (mut all, mut bias) = (Vec::with_capacity(names.len() * from * to), Vec::with_capacity(names.len() * to));
+    fn fused(
+        weights: &Weights<'_>,
+        names: &[&str],
+        from: usize,
+        to: usize,
+    ) -> Result<Self, String> {
+        let (mut all, mut bias) = (
+            Vec::with_capacity(names.len() * from * to),
+            Vec::with_capacity(names.len() * to),
+        );
         for name in names {
             all.extend(weights.get(&format!("{name}.weight"), &[to, from])?);
             bias.extend(weights.get(&format!("{name}.bias"), &[to])?);
         }
-        Ok(Self { weight: PackedMatrix::new(from, names.len() * to, |row, column| all[column * from + row]), bias })
+        Ok(Self {
+            weight: PackedMatrix::new(from, names.len() * to, |row, column| {
+                all[column * from + row]
+            }),
+            bias,
+        })
     }
 
     /// Applies the layer to each row of `x` and writes the result to `out`, using `parts` threads.
     pub fn apply(&self, x: &[f32], out: &mut [f32], parts: usize) {
-        self.weight.product_in_parts(x, Some(&self.bias), out, parts);
+        self.weight
+            .product_in_parts(x, Some(&self.bias), out, parts);
     }
 }
 
@@ -128,10 +161,20 @@ impl Layer {
     fn load(weights: &Weights<'_>, layer: &str, config: &Config) -> Result<Self, String> {
         let (hidden, wide) = (config.hidden_size, config.intermediate_size);
         let name = |part: &str| format!("{layer}.{part}");
-        let qkv = ["attention.self.query", "attention.self.key", "attention.self.value"].map(name);
+        let qkv = [
+            "attention.self.query",
+            "attention.self.key",
+            "attention.self.value",
+        ]
+        .map(name);
         Ok(Self {
             qkv: Dense::fused(weights, &qkv.each_ref().map(String::as_str), hidden, hidden)?,
-            attention_output: Dense::load(weights, &name("attention.output.dense"), hidden, hidden)?,
+            attention_output: Dense::load(
+                weights,
+                &name("attention.output.dense"),
+                hidden,
+                hidden,
+            )?,
             attention_norm: norm(weights, &name("attention.output.LayerNorm"), config)?,
             up: Dense::load(weights, &name("intermediate.dense"), hidden, wide)?,
             down: Dense::load(weights, &name("output.dense"), wide, hidden)?,
@@ -144,7 +187,8 @@ impl Layer {
         let mut added = vec![0.0; rows.len()];
         self.attention_output.apply(attended, &mut added, parts);
         self.attention_norm.add_and_normalise(rows, &added);
-        let mut wide = vec![0.0; rows.len() / self.attention_norm.weight.len() * self.up.bias.len()];
+        let mut wide =
+            vec![0.0; rows.len() / self.attention_norm.weight.len() * self.up.bias.len()];
         self.up.apply(rows, &mut wide, parts);
         gelu(&mut wide);
         self.down.apply(&wide, &mut added, parts);
@@ -154,7 +198,11 @@ impl Layer {
 
 fn norm(weights: &Weights<'_>, name: &str, config: &Config) -> Result<Norm, String> {
     let get = |part: &str| weights.get(&format!("{name}.{part}"), &[config.hidden_size]);
-    Ok(Norm { weight: get("weight")?, bias: get("bias")?, epsilon: config.layer_norm_eps })
+    Ok(Norm {
+        weight: get("weight")?,
+        bias: get("bias")?,
+        epsilon: config.layer_norm_eps,
+    })
 }
 
 /// A BERT encoder with its weights.
@@ -170,12 +218,17 @@ pub struct Bert {
 impl Bert {
     /// Reads the tensors, which are named as in Hugging Face's `BertModel` with `prefix` in front.
     pub fn load(weights: &Weights<'_>, prefix: &str, config: Config) -> Result<Self, String> {
-        let table = |name: &str, length: usize| weights.get(&format!("{prefix}embeddings.{name}.weight"), &[length, config.hidden_size]);
+        let table = |name: &str, length: usize| {
+            weights.get(
+                &format!("{prefix}embeddings.{name}.weight"),
+                &[length, config.hidden_size],
+            )
+        };
         // Packing one layer takes one core a few milliseconds, so the layers
         // are packed in parallel.
-        let layers = (0..config.num_hidden_layers)
-            .into_par_iter()
-            .map(|number| Layer::load(weights, &format!("{prefix}encoder.layer.{number}"), &config));
+        let layers = (0..config.num_hidden_layers).into_par_iter().map(|number| {
+            Layer::load(weights, &format!("{prefix}encoder.layer.{number}"), &config)
+        });
         Ok(Self {
             words: table("word_embeddings", config.vocab_size)?,
             positions: table("position_embeddings", config.max_position_embeddings)?,
@@ -188,7 +241,11 @@ impl Bert {
 
     /// Runs the model over all texts and returns `of(index, vectors)` for each, in the order of
     /// `texts`. Short texts share a pass, and passes run in parallel.
-    pub fn map_encoded<T: Send>(&self, texts: &[Tokens<'_>], of: impl Fn(usize, &[f32]) -> T + Sync) -> Result<Vec<T>, String> {
+    pub fn map_encoded<T: Send>(
+        &self,
+        texts: &[Tokens<'_>],
+        of: impl Fn(usize, &[f32]) -> T + Sync,
+    ) -> Result<Vec<T>, String> {
         let pass = |places: Vec<usize>| {
             let own: Vec<_> = places.iter().map(|place| texts[*place]).collect();
             let vectors = self.forward(&own)?;
@@ -200,7 +257,10 @@ impl Bert {
             };
             Ok(places.into_iter().map(&mut next).collect::<Vec<_>>())
         };
-        let found: Vec<_> = passes(texts).into_par_iter().map(pass).collect::<Result<_, String>>()?;
+        let found: Vec<_> = passes(texts)
+            .into_par_iter()
+            .map(pass)
+            .collect::<Result<_, String>>()?;
         let mut found: Vec<_> = found.into_iter().flatten().collect();
         found.sort_by_key(|(place, _)| *place);
         Ok(found.into_iter().map(|(_, made)| made).collect())
@@ -219,10 +279,14 @@ impl Bert {
         };
         for layer in &self.layers {
             let mut qkv = vec![0.0; 3 * rows.len()];
-            let blocks = rows.par_chunks(block * hidden).zip(qkv.par_chunks_mut(3 * block * hidden));
+            let blocks = rows
+                .par_chunks(block * hidden)
+                .zip(qkv.par_chunks_mut(3 * block * hidden));
             blocks.for_each(|(rows, qkv)| layer.qkv.apply(rows, qkv, parts));
             let attended = self.attention(texts, &qkv);
-            let blocks = rows.par_chunks_mut(block * hidden).zip(attended.par_chunks(block * hidden));
+            let blocks = rows
+                .par_chunks_mut(block * hidden)
+                .zip(attended.par_chunks(block * hidden));
             blocks.for_each(|(rows, attended)| layer.after_attention(rows, attended, parts));
         }
         Ok(rows)
@@ -232,7 +296,9 @@ impl Bert {
         let hidden = self.config.hidden_size;
         let mut rows = Vec::with_capacity(texts.iter().map(|text| text.ids.len() * hidden).sum());
         for text in texts {
-            if text.ids.len() > self.config.max_position_embeddings || text.ids.len() != text.types.len() {
+            if text.ids.len() > self.config.max_position_embeddings
+                || text.ids.len() != text.types.len()
+            {
                 return Err(format!(
                     "a text has {} tokens and {} types; the model takes {}",
                     text.ids.len(),
@@ -240,13 +306,26 @@ impl Bert {
                     self.config.max_position_embeddings
                 ));
             }
-            for ((id, kind), position) in text.ids.iter().zip(text.types).zip(self.positions.chunks_exact(hidden)) {
-                let entries = |table: &'_ [f32], place: u32| Some(place as usize * hidden).filter(|from| *from < table.len());
-                let word = entries(&self.words, *id).ok_or_else(|| format!("token {id} is beyond the model's vocabulary"))?;
-                let kind = entries(&self.types, *kind).ok_or_else(|| format!("the model has no token type {kind}"))?;
+            for ((id, kind), position) in text
+                .ids
+                .iter()
+                .zip(text.types)
+                .zip(self.positions.chunks_exact(hidden))
+            {
+                let entries = |table: &'_ [f32], place: u32| {
+                    Some(place as usize * hidden).filter(|from| *from < table.len())
+                };
+                let word = entries(&self.words, *id)
+                    .ok_or_else(|| format!("token {id} is beyond the model's vocabulary"))?;
+                let kind = entries(&self.types, *kind)
+                    .ok_or_else(|| format!("the model has no token type {kind}"))?;
                 let begin = rows.len();
                 rows.extend(
-                    self.words[word..][..hidden].iter().zip(&self.types[kind..][..hidden]).zip(position).map(|((w, t), p)| w + t + p),
+                    self.words[word..][..hidden]
+                        .iter()
+                        .zip(&self.types[kind..][..hidden])
+                        .zip(position)
+                        .map(|((w, t), p)| w + t + p),
                 );
                 self.norm.normalise(&mut rows[begin..]);
             }
@@ -268,22 +347,38 @@ impl Bert {
         let of_heads: Vec<_> = of_heads.collect();
         let of_head = |(rows, first): &(std::ops::Range<usize>, usize)| {
             let (qkv, count) = (&qkv[rows.start * stride..rows.end * stride], rows.len());
-            let keys = PackedMatrix::new(size, count, |entry, row| qkv[row * stride + hidden + first + entry]);
-            let values = PackedMatrix::new(count, size, |row, entry| qkv[row * stride + 2 * hidden + first + entry]);
+            let keys = PackedMatrix::new(size, count, |entry, row| {
+                qkv[row * stride + hidden + first + entry]
+            });
+            let values = PackedMatrix::new(count, size, |row, entry| {
+                qkv[row * stride + 2 * hidden + first + entry]
+            });
             let mut out = vec![0.0; count * size];
             let mut scores = vec![0.0; count.min(ROWS_MAX) * count];
             for (place, out) in out.chunks_mut(ROWS_MAX * size).enumerate() {
                 let scores = &mut scores[..out.len() / size * count];
-                keys.product(&qkv[place * ROWS_MAX * stride + first..], stride, None, scores);
+                keys.product(
+                    &qkv[place * ROWS_MAX * stride + first..],
+                    stride,
+                    None,
+                    scores,
+                );
                 softmax(scores, count, 1.0 / (size as f32).sqrt());
                 values.product(scores, count, None, out);
             }
             out
         };
-        let found: Vec<_> = of_heads.par_iter().with_min_len(heads.div_ceil(4)).map(of_head).collect();
+        let found: Vec<_> = of_heads
+            .par_iter()
+            .with_min_len(heads.div_ceil(4))
+            .map(of_head)
+            .collect();
         let mut all = vec![0.0; qkv.len() / 3];
         for ((rows, first), found) in of_heads.into_iter().zip(found) {
-            for (all, found) in all[rows.start * hidden..rows.end * hidden].chunks_exact_mut(hidden).zip(found.chunks_exact(size)) {
+            for (all, found) in all[rows.start * hidden..rows.end * hidden]
+                .chunks_exact_mut(hidden)
+                .zip(found.chunks_exact(size))
+            {
                 all[first..first + size].copy_from_slice(found);
             }
         }

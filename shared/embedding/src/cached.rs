@@ -21,7 +21,11 @@ impl<E: Embedder> CachedEmbedder<E> {
     /// Creates a cache in `folder`. Use one folder per model: the files do not
     /// record which model made them.
     pub const fn new(inner: E, folder: PathBuf) -> Self {
-        Self { inner, folder, sealed: AtomicBool::new(false) }
+        Self {
+            inner,
+            folder,
+            sealed: AtomicBool::new(false),
+        }
     }
 
     /// Stops writing new files. Call it before the first query: queries are rarely repeated, and
@@ -31,7 +35,8 @@ impl<E: Embedder> CachedEmbedder<E> {
     }
 
     fn file_of(&self, text: &str) -> PathBuf {
-        self.folder.join(format!("{}.tokens", Digest::of(text.as_bytes())))
+        self.folder
+            .join(format!("{}.tokens", Digest::of(text.as_bytes())))
     }
 
     /// Returns the stored embedding, or `None` if there is no file or it is incomplete. The file
@@ -41,7 +46,8 @@ impl<E: Embedder> CachedEmbedder<E> {
         let (own, tokens) = bytes.split_at_checked(self.inner.dimension() * size_of::<f32>())?;
         let (floats, _) = own.as_chunks::<4>();
         let whole = floats.iter().map(|f| f32::from_le_bytes(*f)).collect();
-        let tokens = TokenVectors::from_bytes(tokens).filter(|t| t.dimension() == self.inner.dimension())?;
+        let tokens =
+            TokenVectors::from_bytes(tokens).filter(|t| t.dimension() == self.inner.dimension())?;
         Some(Embedding { whole, tokens })
     }
 
@@ -51,7 +57,11 @@ impl<E: Embedder> CachedEmbedder<E> {
         // Another process may store the same text at the same time, so each writes a file of its
         // own and then renames it.
         let own = file.with_extension(format!("{}.new", std::process::id()));
-        let mut bytes: Vec<u8> = embedding.whole.iter().flat_map(|f| f.to_le_bytes()).collect();
+        let mut bytes: Vec<u8> = embedding
+            .whole
+            .iter()
+            .flat_map(|f| f.to_le_bytes())
+            .collect();
         bytes.extend(embedding.tokens.to_bytes());
         fs::write(&own, bytes)?;
         fs::rename(&own, &file)
@@ -61,9 +71,15 @@ impl<E: Embedder> CachedEmbedder<E> {
 impl<E: Embedder> Embedder for CachedEmbedder<E> {
     fn embed_tokens(&self, texts: &[String]) -> PortResult<Vec<Embedding>> {
         let mut embeddings: Vec<Option<Embedding>> = texts.iter().map(|t| self.load(t)).collect();
-        let missing: Vec<usize> = (0..texts.len()).filter(|i| embeddings[*i].is_none()).collect();
+        let missing: Vec<usize> = (0..texts.len())
+            .filter(|i| embeddings[*i].is_none())
+            .collect();
         let asked: Vec<String> = missing.iter().map(|i| texts[*i].clone()).collect();
-        let made = if asked.is_empty() { Vec::new() } else { self.inner.embed_tokens(&asked)? };
+        let made = if asked.is_empty() {
+            Vec::new()
+        } else {
+            self.inner.embed_tokens(&asked)?
+        };
         for (index, embedding) in missing.into_iter().zip(made) {
             if !self.sealed.load(Ordering::Relaxed)
                 && let Err(error) = self.store(&texts[index], &embedding)
@@ -73,7 +89,12 @@ impl<E: Embedder> Embedder for CachedEmbedder<E> {
             embeddings[index] = Some(embedding);
         }
         let whole: Option<Vec<_>> = embeddings.into_iter().collect();
-        whole.ok_or_else(|| PortError::refused("embedding", "the embedder returned fewer vectors than texts"))
+        whole.ok_or_else(|| {
+            PortError::refused(
+                "embedding",
+                "the embedder returned fewer vectors than texts",
+            )
+        })
     }
 
     fn dimension(&self) -> usize {
@@ -89,7 +110,10 @@ mod tests {
     #[test]
     fn passes_conformance_suite() {
         let folder = tempfile::tempdir().unwrap();
-        picket_diagnosis::conformance::embedder(&CachedEmbedder::new(HashEmbedder, folder.path().to_owned()));
+        picket_diagnosis::conformance::embedder(&CachedEmbedder::new(
+            HashEmbedder,
+            folder.path().to_owned(),
+        ));
     }
 
     #[test]
@@ -102,13 +126,23 @@ mod tests {
         assert_eq!(files(), 2);
         // The changed vector comes back, which shows that it was read from the file
         // and not computed again.
-        let changed = Embedding { whole: vec![0.5; embedder.dimension()], tokens: first[1].tokens.clone() };
+        let changed = Embedding {
+            whole: vec![0.5; embedder.dimension()],
+            tokens: first[1].tokens.clone(),
+        };
         embedder.store(&texts[0], &changed).unwrap();
-        assert_eq!(embedder.embed_tokens(&texts).unwrap(), [changed, first[1].clone()]);
+        assert_eq!(
+            embedder.embed_tokens(&texts).unwrap(),
+            [changed, first[1].clone()]
+        );
         let whole = fs::read(embedder.file_of(&texts[1])).unwrap();
         for torn in [&b"torn"[..], &whole[..whole.len() - 1]] {
             fs::write(embedder.file_of(&texts[0]), torn).unwrap();
-            assert_eq!(embedder.embed_tokens(&texts).unwrap(), first, "a damaged file is recomputed");
+            assert_eq!(
+                embedder.embed_tokens(&texts).unwrap(),
+                first,
+                "a damaged file is recomputed"
+            );
         }
         embedder.seal();
         embedder.embed(&["a query".to_owned()]).unwrap();

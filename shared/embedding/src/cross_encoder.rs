@@ -31,7 +31,9 @@ pub struct CrossEncoder {
 
 impl std::fmt::Debug for CrossEncoder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("CrossEncoder").field("labels", &self.labels).finish_non_exhaustive()
+        f.debug_struct("CrossEncoder")
+            .field("labels", &self.labels)
+            .finish_non_exhaustive()
     }
 }
 
@@ -47,13 +49,26 @@ impl Head {
     fn labels(json: &[u8]) -> Result<usize, String> {
         const ARCHITECTURE: &str = "BertForSequenceClassification";
         let head: Self = serde_json::from_slice(json).map_err(|e| e.to_string())?;
-        if let Some(other) = head.architectures.filter(|all| !all.iter().any(|one| one == ARCHITECTURE)) {
-            return Err(format!("it is for {}, not {ARCHITECTURE}", other.join(", ")));
+        if let Some(other) = head
+            .architectures
+            .filter(|all| !all.iter().any(|one| one == ARCHITECTURE))
+        {
+            return Err(format!(
+                "it is for {}, not {ARCHITECTURE}",
+                other.join(", ")
+            ));
         }
         // If the file states neither, Hugging Face's default is two labels.
-        match head.id2label.map(|labels| labels.len()).or(head.num_labels).unwrap_or(2) {
+        match head
+            .id2label
+            .map(|labels| labels.len())
+            .or(head.num_labels)
+            .unwrap_or(2)
+        {
             labels @ 1..=2 => Ok(labels),
-            labels => Err(format!("it has {labels} labels; a scorer has 1 (relevance) or 2 (irrelevant, relevant)")),
+            labels => Err(format!(
+                "it has {labels} labels; a scorer has 1 (relevance) or 2 (irrelevant, relevant)"
+            )),
         }
     }
 }
@@ -64,23 +79,41 @@ impl CrossEncoder {
     /// # Errors
     /// Returns an error if a file is missing or damaged, or if the files do not belong together.
     pub fn load(dir: &Path) -> PortResult<Self> {
-        let damaged = |file: &str, why: String| PortError::Damaged { what: dir.join(file).display().to_string(), why };
+        let damaged = |file: &str, why: String| PortError::Damaged {
+            what: dir.join(file).display().to_string(),
+            why,
+        };
         let json = read(dir, model::CONFIG)?;
         let config = Config::of(&json).map_err(|why| damaged(model::CONFIG, why))?;
         let labels = Head::labels(&json).map_err(|why| damaged(model::CONFIG, why))?;
         if config.type_vocab_size < 2 {
-            return Err(damaged(model::CONFIG, "type_vocab_size is 1: it cannot tell a query from a passage".to_owned()));
+            return Err(damaged(
+                model::CONFIG,
+                "type_vocab_size is 1: it cannot tell a query from a passage".to_owned(),
+            ));
         }
-        let tokenizer = tokenizer(&read(dir, model::TOKENIZER)?, PAIR_TOKENS_MAX.min(config.max_position_embeddings))
-            .map_err(|why| damaged(model::TOKENIZER, why))?;
+        let tokenizer = tokenizer(
+            &read(dir, model::TOKENIZER)?,
+            PAIR_TOKENS_MAX.min(config.max_position_embeddings),
+        )
+        .map_err(|why| damaged(model::TOKENIZER, why))?;
         let (bytes, hidden) = (read(dir, model::WEIGHTS)?, config.hidden_size);
         let parts = |weights: &Weights<'_>| {
             let pooler = Dense::load(weights, "bert.pooler.dense", hidden, hidden)?;
             let classifier = Dense::load(weights, "classifier", hidden, labels)?;
             Ok((Bert::load(weights, "bert.", config)?, pooler, classifier))
         };
-        let (bert, pooler, classifier) = Weights::new(&bytes).and_then(|w| parts(&w)).map_err(|why| damaged(model::WEIGHTS, why))?;
-        Ok(Self { bert, pooler, classifier, labels, hidden, tokenizer })
+        let (bert, pooler, classifier) = Weights::new(&bytes)
+            .and_then(|w| parts(&w))
+            .map_err(|why| damaged(model::WEIGHTS, why))?;
+        Ok(Self {
+            bert,
+            pooler,
+            classifier,
+            labels,
+            hidden,
+            tokenizer,
+        })
     }
 
     /// Computes the score from the vectors of a pair's tokens; the classification
@@ -99,8 +132,11 @@ impl CrossEncoder {
 fn read(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
     match model::read(dir, file) {
         Err(PortError::NotFound { .. }) => {
-            let why = "a cross-encoder's directory has config.json, tokenizer.json and model.safetensors";
-            Err(PortError::NotFound { what: format!("{} ({why})", dir.join(file).display()) })
+            let why =
+                "a cross-encoder's directory has config.json, tokenizer.json and model.safetensors";
+            Err(PortError::NotFound {
+                what: format!("{} ({why})", dir.join(file).display()),
+            })
         }
         other => other,
     }
@@ -110,7 +146,10 @@ impl PairScorer for CrossEncoder {
     fn score(&self, query: &str, passages: &[&str]) -> PortResult<Vec<f32>> {
         let refused = |why: String| PortError::refused("scoring passages", why);
         if passages.len() > PASSAGES_MAX {
-            return Err(refused(format!("{} passages in one call, at most {PASSAGES_MAX} are scored", passages.len())));
+            return Err(refused(format!(
+                "{} passages in one call, at most {PASSAGES_MAX} are scored",
+                passages.len()
+            )));
         }
         let cut = |text: &str| text.chars().take(CHARS_MAX).collect::<String>();
         let query = cut(query);
@@ -119,15 +158,27 @@ impl PairScorer for CrossEncoder {
         let pairs = pairs.map_err(|e| refused(format!("a pair cannot be tokenised: {e}")))?;
         if pairs.iter().any(Encoding::is_empty) {
             return Err(refused(
-                "the tokenizer produced no tokens for a pair, not even special tokens: tokenizer.json lacks a post_processor".to_owned(),
+                "the tokenizer produced no tokens for a pair, not even special tokens: \
+                 tokenizer.json lacks a post_processor"
+                    .to_owned(),
             ));
         }
-        let tokens: Vec<_> = pairs.iter().map(|pair| Tokens { ids: pair.get_ids(), types: pair.get_type_ids() }).collect();
-        let scores =
-            self.bert.map_encoded(&tokens, |_, vectors| self.head(vectors)).map_err(|e| refused(format!("the model failed: {e}")))?;
+        let tokens: Vec<_> = pairs
+            .iter()
+            .map(|pair| Tokens {
+                ids: pair.get_ids(),
+                types: pair.get_type_ids(),
+            })
+            .collect();
+        let scores = self
+            .bert
+            .map_encoded(&tokens, |_, vectors| self.head(vectors))
+            .map_err(|e| refused(format!("the model failed: {e}")))?;
         match scores.iter().all(|score| score.is_finite()) {
             true => Ok(scores),
-            false => Err(refused("the model returned a non-finite score; its weights are unusable".to_owned())),
+            false => Err(refused(
+                "the model returned a non-finite score; its weights are unusable".to_owned(),
+            )),
         }
     }
 }
@@ -139,7 +190,8 @@ mod tests {
 
     /// These models were made by `make.py` in the same folder, with an independent implementation.
     fn fixture(labels: usize) -> PathBuf {
-        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/cross_encoder/{labels}"))
+        PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+            .join(format!("tests/fixtures/cross_encoder/{labels}"))
     }
 
     #[derive(Deserialize)]
@@ -153,14 +205,26 @@ mod tests {
     fn scores_match_reference_in_any_batch() {
         for labels in [1, 2] {
             let encoder = CrossEncoder::load(&fixture(labels)).unwrap();
-            let expected: Vec<Expected> = serde_json::from_slice(&std::fs::read(fixture(labels).join("expected.json")).unwrap()).unwrap();
-            for Expected { query, passages, scores } in expected {
+            let expected: Vec<Expected> = serde_json::from_slice(
+                &std::fs::read(fixture(labels).join("expected.json")).unwrap(),
+            )
+            .unwrap();
+            for Expected {
+                query,
+                passages,
+                scores,
+            } in expected
+            {
                 let passages: Vec<_> = passages.iter().map(String::as_str).collect();
                 let found = encoder.score(&query, &passages).unwrap();
-                let alone: Vec<_> = passages.iter().flat_map(|one| encoder.score(&query, &[one]).unwrap()).collect();
+                let alone: Vec<_> = passages
+                    .iter()
+                    .flat_map(|one| encoder.score(&query, &[one]).unwrap())
+                    .collect();
                 assert_eq!(found, alone, "to the last bit");
                 assert!(
-                    found.len() == scores.len() && found.iter().zip(&scores).all(|(a, b)| (a - b).abs() < 1e-5),
+                    found.len() == scores.len()
+                        && found.iter().zip(&scores).all(|(a, b)| (a - b).abs() < 1e-5),
                     "{found:?}, not {scores:?}"
                 );
             }
@@ -171,35 +235,55 @@ mod tests {
     fn no_passages_have_no_scores_and_too_many_are_refused() {
         let encoder = CrossEncoder::load(&fixture(1)).unwrap();
         assert!(encoder.score("a query", &[]).unwrap().is_empty());
-        assert!(matches!(encoder.score("a query", &[""; PASSAGES_MAX + 1]), Err(PortError::Refused { .. })));
+        assert!(matches!(
+            encoder.score("a query", &[""; PASSAGES_MAX + 1]),
+            Err(PortError::Refused { .. })
+        ));
     }
 
     #[test]
     fn rejects_missing_or_incompatible_files() {
         let dir = tempfile::tempdir().unwrap();
         let error = CrossEncoder::load(dir.path()).unwrap_err().to_string();
-        assert!(error.contains("config.json") && !error.contains("MiniLM"), "{error}");
+        assert!(
+            error.contains("config.json") && !error.contains("MiniLM"),
+            "{error}"
+        );
         for file in [model::CONFIG, model::TOKENIZER, model::WEIGHTS] {
             std::fs::copy(fixture(1).join(file), dir.path().join(file)).unwrap();
         }
         CrossEncoder::load(dir.path()).unwrap();
-        let sound: serde_json::Value = serde_json::from_slice(&std::fs::read(fixture(1).join(model::CONFIG)).unwrap()).unwrap();
+        let sound: serde_json::Value =
+            serde_json::from_slice(&std::fs::read(fixture(1).join(model::CONFIG)).unwrap())
+                .unwrap();
         let wrong = [
             ("hidden_size", 0.into()),
             ("hidden_size", 64.into()),
             ("num_attention_heads", 5.into()),
             ("num_hidden_layers", 3.into()),
             ("type_vocab_size", 1.into()),
-            ("id2label", serde_json::json!({"0": "a", "1": "b", "2": "c"})),
+            (
+                "id2label",
+                serde_json::json!({"0": "a", "1": "b", "2": "c"}),
+            ),
             ("id2label", serde_json::json!({"0": "a", "1": "b"})),
             ("hidden_act", "relu".into()),
-            ("architectures", serde_json::json!(["RobertaForSequenceClassification"])),
+            (
+                "architectures",
+                serde_json::json!(["RobertaForSequenceClassification"]),
+            ),
         ];
         for (key, value) in wrong {
             let mut config = sound.clone();
             config[key] = value;
             std::fs::write(dir.path().join(model::CONFIG), config.to_string()).unwrap();
-            assert!(matches!(CrossEncoder::load(dir.path()), Err(PortError::Damaged { .. })), "{key}");
+            assert!(
+                matches!(
+                    CrossEncoder::load(dir.path()),
+                    Err(PortError::Damaged { .. })
+                ),
+                "{key}"
+            );
         }
     }
 }

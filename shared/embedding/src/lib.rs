@@ -40,7 +40,9 @@ pub struct MiniLm {
 
 impl std::fmt::Debug for MiniLm {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MiniLm").field("dimension", &self.dimension).finish_non_exhaustive()
+        f.debug_struct("MiniLm")
+            .field("dimension", &self.dimension)
+            .finish_non_exhaustive()
     }
 }
 
@@ -48,19 +50,40 @@ impl MiniLm {
     /// Loads `config.json`, `tokenizer.json` and `model.safetensors` from a directory. Use
     /// [`model::locate`] to find and check one.
     pub fn load(dir: &Path) -> PortResult<Self> {
-        let damaged = |file: &str, why: String| PortError::Damaged { what: dir.join(file).display().to_string(), why };
-        let config = Config::of(&model::read(dir, model::CONFIG)?).map_err(|why| damaged(model::CONFIG, why))?;
-        let (dimension, window) = (config.hidden_size, TOKENS_MAX.min(config.max_position_embeddings));
+        let damaged = |file: &str, why: String| PortError::Damaged {
+            what: dir.join(file).display().to_string(),
+            why,
+        };
+        let config = Config::of(&model::read(dir, model::CONFIG)?)
+            .map_err(|why| damaged(model::CONFIG, why))?;
+        let (dimension, window) = (
+            config.hidden_size,
+            TOKENS_MAX.min(config.max_position_embeddings),
+        );
         let weights = || {
             let bytes = model::read(dir, model::WEIGHTS)?;
-            Weights::new(&bytes).and_then(|weights| Bert::load(&weights, "", config)).map_err(|why| damaged(model::WEIGHTS, why))
+            Weights::new(&bytes)
+                .and_then(|weights| Bert::load(&weights, "", config))
+                .map_err(|why| damaged(model::WEIGHTS, why))
         };
-        let tokenizer = || tokenizer(&model::read(dir, model::TOKENIZER)?, window).map_err(|why| damaged(model::TOKENIZER, why));
+        let tokenizer = || {
+            tokenizer(&model::read(dir, model::TOKENIZER)?, window)
+                .map_err(|why| damaged(model::TOKENIZER, why))
+        };
         let (model, tokenizer) = rayon::join(weights, tokenizer);
         let (model, tokenizer) = (model?, tokenizer?);
         let vocabulary = tokenizer.get_vocab(false);
-        let punctuation = vocabulary.iter().filter(|(word, _)| !word.chars().any(char::is_alphanumeric)).map(|(_, id)| *id).collect();
-        Ok(Self { model, tokenizer, dimension, punctuation })
+        let punctuation = vocabulary
+            .iter()
+            .filter(|(word, _)| !word.chars().any(char::is_alphanumeric))
+            .map(|(_, id)| *id)
+            .collect();
+        Ok(Self {
+            model,
+            tokenizer,
+            dimension,
+            punctuation,
+        })
     }
 
     /// Finds the model on this machine, checks it and loads it.
@@ -83,7 +106,12 @@ impl MiniLm {
     /// model's special tokens.
     fn tokens(&self, text: &Encoding, vectors: &[f32]) -> TokenVectors {
         let mut tokens = TokenVectors::new(self.dimension);
-        for ((id, mark), vector) in text.get_ids().iter().zip(text.get_special_tokens_mask()).zip(vectors.chunks_exact(self.dimension)) {
+        for ((id, mark), vector) in text
+            .get_ids()
+            .iter()
+            .zip(text.get_special_tokens_mask())
+            .zip(vectors.chunks_exact(self.dimension))
+        {
             if *mark == 0 && !self.punctuation.contains(id) {
                 tokens.push(*id, vector);
             }
@@ -98,12 +126,26 @@ impl Embedder for MiniLm {
         let cut = |text: &String| text.chars().take(CHARS_MAX).collect::<String>();
         let encodings: Vec<_> = texts
             .par_iter()
-            .map(|text| self.tokenizer.encode(cut(text), true).map_err(|e| refused(format!("the text cannot be tokenised: {e}"))))
+            .map(|text| {
+                self.tokenizer
+                    .encode(cut(text), true)
+                    .map_err(|e| refused(format!("the text cannot be tokenised: {e}")))
+            })
             .collect::<PortResult<_>>()?;
-        let tokens: Vec<_> = encodings.iter().map(|text| Tokens { ids: text.get_ids(), types: text.get_type_ids() }).collect();
-        let embedding =
-            |place: usize, vectors: &[f32]| Embedding { whole: self.mean(vectors), tokens: self.tokens(&encodings[place], vectors) };
-        self.model.map_encoded(&tokens, embedding).map_err(|e| refused(format!("the model failed: {e}")))
+        let tokens: Vec<_> = encodings
+            .iter()
+            .map(|text| Tokens {
+                ids: text.get_ids(),
+                types: text.get_type_ids(),
+            })
+            .collect();
+        let embedding = |place: usize, vectors: &[f32]| Embedding {
+            whole: self.mean(vectors),
+            tokens: self.tokens(&encodings[place], vectors),
+        };
+        self.model
+            .map_encoded(&tokens, embedding)
+            .map_err(|e| refused(format!("the model failed: {e}")))
     }
 
     fn dimension(&self) -> usize {
@@ -116,8 +158,13 @@ fn tokenizer(bytes: &[u8], window: usize) -> Result<Tokenizer, String> {
     let mut tokenizer = Tokenizer::from_bytes(bytes).map_err(|e| e.to_string())?;
     // The file may ask for padding to a fixed length, which this implementation does not need.
     tokenizer.with_padding(None);
-    let truncation = TruncationParams { max_length: window, ..TruncationParams::default() };
-    tokenizer.with_truncation(Some(truncation)).map_err(|e| e.to_string())?;
+    let truncation = TruncationParams {
+        max_length: window,
+        ..TruncationParams::default()
+    };
+    tokenizer
+        .with_truncation(Some(truncation))
+        .map_err(|e| e.to_string())?;
     Ok(tokenizer)
 }
 

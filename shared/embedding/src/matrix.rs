@@ -1,5 +1,5 @@
-//! Matrix products for matrices that are used many times. [`PackedMatrix`] stores the entries once in the
-//! order in which the processor reads them.
+//! Matrix products for matrices that are used many times. [`PackedMatrix`] stores the entries once
+//! in the order in which the processor reads them.
 //!
 //! The layout and the register tiles follow Goto and van de Geijn, 2008, "Anatomy of
 //! High-Performance Matrix Multiplication". The program picks the widest SIMD instructions of the
@@ -38,14 +38,27 @@ impl PackedMatrix {
         let width = Arch::new().dispatch(Width);
         let length = inner * columns.next_multiple_of(width);
         let mut entries = vec![0.0; length + CACHE_LINE_BYTES / size_of::<f32>()];
-        let begin = entries.as_ptr().align_offset(CACHE_LINE_BYTES).min(CACHE_LINE_BYTES / size_of::<f32>());
-        for (panel, first) in entries[begin..][..length].chunks_exact_mut((inner * width).max(1)).zip((0..columns).step_by(width)) {
+        let begin = entries
+            .as_ptr()
+            .align_offset(CACHE_LINE_BYTES)
+            .min(CACHE_LINE_BYTES / size_of::<f32>());
+        for (panel, first) in entries[begin..][..length]
+            .chunks_exact_mut((inner * width).max(1))
+            .zip((0..columns).step_by(width))
+        {
             for column in 0..width.min(columns - first) {
                 let down = panel.iter_mut().skip(column).step_by(width);
-                down.zip(0..inner).for_each(|(entry, row)| *entry = at(row, first + column));
+                down.zip(0..inner)
+                    .for_each(|(entry, row)| *entry = at(row, first + column));
             }
         }
-        Self { inner, columns, width, entries, begin }
+        Self {
+            inner,
+            columns,
+            width,
+            entries,
+            begin,
+        }
     }
 
     /// Writes `x` times the matrix, plus `bias` in each row, to `out`. Rows of `x` begin every
@@ -70,14 +83,31 @@ impl PackedMatrix {
         };
         let parts: Vec<_> = firsts.par_iter().map(part).collect();
         for (columns, part) in parts {
-            for (out, part) in out.chunks_exact_mut(self.columns).zip(part.chunks_exact(columns.len())) {
+            for (out, part) in out
+                .chunks_exact_mut(self.columns)
+                .zip(part.chunks_exact(columns.len()))
+            {
                 out[columns.clone()].copy_from_slice(part);
             }
         }
     }
 
-    fn product_of_columns(&self, x: &[f32], stride: usize, bias: Option<&[f32]>, columns: Range<usize>, out: &mut [f32]) {
-        Arch::new().dispatch(Product { matrix: self, x, stride, bias, columns, out });
+    fn product_of_columns(
+        &self,
+        x: &[f32],
+        stride: usize,
+        bias: Option<&[f32]>,
+        columns: Range<usize>,
+        out: &mut [f32],
+    ) {
+        Arch::new().dispatch(Product {
+            matrix: self,
+            x,
+            stride,
+            bias,
+            columns,
+            out,
+        });
     }
 }
 
@@ -108,23 +138,39 @@ impl WithSimd for Product<'_> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) {
-        let PackedMatrix { inner, width, begin, ref entries, .. } = *self.matrix;
+        let PackedMatrix {
+            inner,
+            width,
+            begin,
+            ref entries,
+            ..
+        } = *self.matrix;
         let wide = self.columns.len();
         let panels = &entries[begin + self.columns.start * inner..];
         for (block, out) in self.out.chunks_mut(BLOCK * wide).enumerate() {
             let x = &self.x[block * BLOCK * self.stride..];
-            for (panel, first) in panels.chunks_exact(inner * width).zip((0..wide).step_by(width)) {
+            for (panel, first) in panels
+                .chunks_exact(inner * width)
+                .zip((0..wide).step_by(width))
+            {
                 let (panel, _) = S::as_simd_f32s(panel);
                 let mut bias = [0.0; 64];
                 let columns = first..wide.min(first + width);
                 if let Some(all) = self.bias {
-                    bias[..columns.len()].copy_from_slice(&all[self.columns.start..][columns.clone()]);
+                    bias[..columns.len()]
+                        .copy_from_slice(&all[self.columns.start..][columns.clone()]);
                 }
                 let (bias, _) = S::as_simd_f32s(&bias);
                 let start = [bias[0], bias[1]];
                 for (place, out) in out.chunks_mut(TILE * wide).enumerate() {
-                    let tile =
-                        Tile { x: &x[place * TILE * self.stride..], stride: self.stride, inner, start, wide, columns: columns.clone() };
+                    let tile = Tile {
+                        x: &x[place * TILE * self.stride..],
+                        stride: self.stride,
+                        inner,
+                        start,
+                        wide,
+                        columns: columns.clone(),
+                    };
                     match out.len() / wide {
                         1 => tile.fill::<1>(simd, panel, out),
                         2 => tile.fill::<2>(simd, panel, out),
@@ -152,7 +198,8 @@ struct Tile<'a, S: Simd> {
 impl<S: Simd> Tile<'_, S> {
     #[inline(always)]
     fn fill<const ROWS: usize>(&self, simd: S, panel: &[S::f32s], out: &mut [f32]) {
-        let x: [&[f32]; ROWS] = std::array::from_fn(|row| &self.x[row * self.stride..][..self.inner]);
+        let x: [&[f32]; ROWS] =
+            std::array::from_fn(|row| &self.x[row * self.stride..][..self.inner]);
         let mut sums = [self.start; ROWS];
         for (place, [left, right]) in (0..self.inner).zip(panel.as_chunks::<2>().0) {
             for row in 0..ROWS {
@@ -176,24 +223,50 @@ mod tests {
     use super::*;
 
     fn entries(count: usize, seed: usize) -> Vec<f32> {
-        (0..count).map(|n| ((n * 37 + seed * 11) % 101) as f32 / 50.0 - 1.0).collect()
+        (0..count)
+            .map(|n| ((n * 37 + seed * 11) % 101) as f32 / 50.0 - 1.0)
+            .collect()
     }
 
     #[test]
     fn product_matches_naive_implementation() {
-        for (rows, inner, columns) in [(1, 1, 1), (5, 7, 3), (6, 32, 16), (13, 33, 100), (200, 40, 65)] {
+        for (rows, inner, columns) in [
+            (1, 1, 1),
+            (5, 7, 3),
+            (6, 32, 16),
+            (13, 33, 100),
+            (200, 40, 65),
+        ] {
             let stride = inner + 3;
-            let (x, y, bias) = (entries(rows * stride, 1), entries(inner * columns, 2), entries(columns, 3));
+            let (x, y, bias) = (
+                entries(rows * stride, 1),
+                entries(inner * columns, 2),
+                entries(columns, 3),
+            );
             let packed = PackedMatrix::new(inner, columns, |row, column| y[row * columns + column]);
-            let (mut out, mut bare) = (vec![f32::NAN; rows * columns], vec![f32::NAN; rows * columns]);
+            let (mut out, mut bare) = (
+                vec![f32::NAN; rows * columns],
+                vec![f32::NAN; rows * columns],
+            );
             packed.product(&x, stride, Some(&bias), &mut out);
             packed.product(&x, stride, None, &mut bare);
-            for (row, column) in (0..rows).flat_map(|row| (0..columns).map(move |column| (row, column))) {
-                let exact: f32 = (0..inner).map(|i| x[row * stride + i] * y[i * columns + column]).sum();
+            for (row, column) in
+                (0..rows).flat_map(|row| (0..columns).map(move |column| (row, column)))
+            {
+                let exact: f32 = (0..inner)
+                    .map(|i| x[row * stride + i] * y[i * columns + column])
+                    .sum();
                 let found = (bare[row * columns + column], out[row * columns + column]);
-                assert!((found.0 - exact).abs() < 1e-4 && (found.1 - exact - bias[column]).abs() < 1e-4, "{found:?} against {exact}");
+                assert!(
+                    (found.0 - exact).abs() < 1e-4 && (found.1 - exact - bias[column]).abs() < 1e-4,
+                    "{found:?} against {exact}"
+                );
             }
-            let close: Vec<f32> = x.chunks(stride).flat_map(|row| &row[..inner]).copied().collect();
+            let close: Vec<f32> = x
+                .chunks(stride)
+                .flat_map(|row| &row[..inner])
+                .copied()
+                .collect();
             for parts in [1, 2, 3, 99] {
                 let mut divided = vec![f32::NAN; rows * columns];
                 packed.product_in_parts(&close, Some(&bias), &mut divided, parts);

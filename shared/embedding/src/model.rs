@@ -18,16 +18,27 @@ pub const TOKENIZER: &str = "tokenizer.json";
 pub const CONFIG: &str = "config.json";
 /// SHA-256 of the files that determine the vectors.
 pub const CHECKSUMS: [(&str, &str); 2] = [
-    (WEIGHTS, "53aa51172d142c89d9012cce15ae4d6cc0ca6895895114379cacb4fab128d9db"),
-    (TOKENIZER, "be50c3628f2bf5bb5e3a7f17b1f74611b2561a3a27eeab05e5aa30f411572037"),
+    (
+        WEIGHTS,
+        "53aa51172d142c89d9012cce15ae4d6cc0ca6895895114379cacb4fab128d9db",
+    ),
+    (
+        TOKENIZER,
+        "be50c3628f2bf5bb5e3a7f17b1f74611b2561a3a27eeab05e5aa30f411572037",
+    ),
 ];
 /// Largest file that is read; the model's weights have 91 MB.
 pub const FILE_MAX_BYTES: u64 = 512 * 1024 * 1024;
 
-/// Returns the model's directory: `PICKET_MODEL_DIR` if it is set, or else the one in the user's cache.
+/// Returns the model's directory: `PICKET_MODEL_DIR` if it is set, or else the one in the user's
+/// cache.
 #[must_use]
 pub fn directory() -> Option<PathBuf> {
-    let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let set = |name: &str| {
+        std::env::var_os(name)
+            .filter(|value| !value.is_empty())
+            .map(PathBuf::from)
+    };
     let cache = set("XDG_CACHE_HOME").or_else(|| set("HOME").map(|home| home.join(".cache")));
     set(DIR_VARIABLE).or_else(|| Some(cache?.join(CACHE_PATH)))
 }
@@ -40,7 +51,12 @@ pub fn locate() -> PortResult<PathBuf> {
 }
 
 fn missing(path: &Path) -> PortError {
-    PortError::NotFound { what: format!("{} (`picket model pull` downloads the embedding model)", path.display()) }
+    PortError::NotFound {
+        what: format!(
+            "{} (`picket model pull` downloads the embedding model)",
+            path.display()
+        ),
+    }
 }
 
 /// Checks that the directory has all files and that their checksums are right.
@@ -50,8 +66,13 @@ pub fn check(dir: &Path) -> PortResult<()> {
         let path = dir.join(file);
         let found = hex::encode(Sha256::digest(read(dir, file)?));
         if found != expected {
-            let why = format!("its sha256 is {found}, expected {expected}; `picket model pull` replaces it");
-            return Err(PortError::Damaged { what: path.display().to_string(), why });
+            let why = format!(
+                "its sha256 is {found}, expected {expected}; `picket model pull` replaces it"
+            );
+            return Err(PortError::Damaged {
+                what: path.display().to_string(),
+                why,
+            });
         }
     }
     Ok(())
@@ -62,10 +83,17 @@ pub fn read(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
     let path = dir.join(file);
     let unreadable = |e: std::io::Error| match e.kind() {
         std::io::ErrorKind::NotFound => missing(&path),
-        _ => PortError::Unavailable { what: path.display().to_string(), why: e.to_string() },
+        _ => PortError::Unavailable {
+            what: path.display().to_string(),
+            why: e.to_string(),
+        },
     };
     let mut bytes = Vec::new();
-    std::fs::File::open(&path).map_err(unreadable)?.take(FILE_MAX_BYTES).read_to_end(&mut bytes).map_err(unreadable)?;
+    std::fs::File::open(&path)
+        .map_err(unreadable)?
+        .take(FILE_MAX_BYTES)
+        .read_to_end(&mut bytes)
+        .map_err(unreadable)?;
     Ok(bytes)
 }
 
@@ -77,7 +105,9 @@ mod tests {
     fn distinguishes_a_missing_model_from_a_damaged_one() {
         let dir = tempfile::tempdir().unwrap();
         let error = check(dir.path()).unwrap_err();
-        assert!(matches!(&error, PortError::NotFound { what } if what.contains("picket model pull")));
+        assert!(
+            matches!(&error, PortError::NotFound { what } if what.contains("picket model pull"))
+        );
         for file in [CONFIG, TOKENIZER, WEIGHTS] {
             std::fs::write(dir.path().join(file), b"{}").unwrap();
         }

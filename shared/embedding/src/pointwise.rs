@@ -21,7 +21,11 @@ pub struct Norm {
 impl Norm {
     /// Adds each row of `added` to the same row of `rows` and normalises the result.
     pub fn add_and_normalise(&self, rows: &mut [f32], added: &[f32]) {
-        Arch::new().dispatch(Sums { norm: self, rows, added });
+        Arch::new().dispatch(Sums {
+            norm: self,
+            rows,
+            added,
+        });
     }
 
     /// Normalises one row.
@@ -49,7 +53,11 @@ impl WithSimd for Sums<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, _: S) {
         let width = self.norm.weight.len();
-        for (row, added) in self.rows.chunks_exact_mut(width).zip(self.added.chunks_exact(width)) {
+        for (row, added) in self
+            .rows
+            .chunks_exact_mut(width)
+            .zip(self.added.chunks_exact(width))
+        {
             for (x, y) in row.iter_mut().zip(added) {
                 *x += y;
             }
@@ -128,7 +136,11 @@ fn largest(values: &[f32]) -> f32 {
             *lane = if *x > *lane { *x } else { *lane };
         }
     }
-    lanes.iter().chain(rest).copied().fold(f32::NEG_INFINITY, f32::max)
+    lanes
+        .iter()
+        .chain(rest)
+        .copied()
+        .fold(f32::NEG_INFINITY, f32::max)
 }
 
 /// Computes GELU of one value. The error function follows Abramowitz and Stegun, 1964, 7.1.26, with
@@ -137,7 +149,9 @@ fn largest(values: &[f32]) -> f32 {
 fn gelu_of(x: f32) -> f32 {
     let z = x.abs() * FRAC_1_SQRT_2;
     let t = 1.0 / (1.0 + 0.327_591_1 * z);
-    let poly = ((((1.061_405_4 * t - 1.453_152_1) * t + 1.421_413_7) * t - 0.284_496_73) * t + 0.254_829_6) * t;
+    let poly = ((((1.061_405_4 * t - 1.453_152_1) * t + 1.421_413_7) * t - 0.284_496_73) * t
+        + 0.254_829_6)
+        * t;
     let tail = 0.5 * poly * exp(-z * z);
     x * if x < 0.0 { tail } else { 1.0 - tail }
 }
@@ -175,7 +189,10 @@ mod tests {
         for n in -8000..8800 {
             let x = n as f32 / 100.0;
             let (found, exact) = (f64::from(exp(x)), f64::from(x).exp());
-            assert!((found / exact - 1.0).abs() < 2e-7, "e^{x}: {found} against {exact}");
+            assert!(
+                (found / exact - 1.0).abs() < 2e-7,
+                "e^{x}: {found} against {exact}"
+            );
         }
         assert!(exp(-1e9) < 1e-34);
     }
@@ -195,7 +212,10 @@ mod tests {
                 term *= -x * x / 2.0 / f64::from(n + 1);
             }
             let exact = x * (0.5 + series / (2.0 * std::f64::consts::PI).sqrt());
-            assert!((f64::from(found) - exact).abs() < 1e-6, "{x}: {found} against {exact}");
+            assert!(
+                (f64::from(found) - exact).abs() < 1e-6,
+                "{x}: {found} against {exact}"
+            );
         }
         let mut far = [30.0, -30.0];
         gelu(&mut far);
@@ -209,13 +229,23 @@ mod tests {
         for row in rows.chunks(20) {
             assert!((row.iter().sum::<f32>() - 1.0).abs() < 1e-6 && row.iter().all(|x| *x > 0.0));
         }
-        assert!((rows[1] / rows[0] - 0.5_f32.exp()).abs() < 1e-5, "0 and 1 are half apart");
-        let norm = Norm { weight: vec![2.0; 20], bias: vec![1.0; 20], epsilon: 1e-12 };
+        assert!(
+            (rows[1] / rows[0] - 0.5_f32.exp()).abs() < 1e-5,
+            "0 and 1 are half apart"
+        );
+        let norm = Norm {
+            weight: vec![2.0; 20],
+            bias: vec![1.0; 20],
+            epsilon: 1e-12,
+        };
         norm.add_and_normalise(&mut rows, &[3.0; 40]);
         for row in rows.chunks(20) {
             let mean = row.iter().sum::<f32>() / 20.0;
             let variance = row.iter().map(|x| (x - mean).powi(2)).sum::<f32>() / 20.0;
-            assert!((mean - 1.0).abs() < 1e-4 && (variance - 4.0).abs() < 1e-3, "mean {mean}, variance {variance}");
+            assert!(
+                (mean - 1.0).abs() < 1e-4 && (variance - 4.0).abs() < 1e-3,
+                "mean {mean}, variance {variance}"
+            );
         }
     }
 }

@@ -19,9 +19,20 @@ fn similar_meaning_outranks_shared_words() {
         "the process was renamed and the plan terminated",
     ];
     let vectors = embedder.embed(&texts.map(String::from)).unwrap();
-    let cosine = |a: usize, b: usize| vectors[a].iter().zip(&vectors[b]).map(|(x, y)| x * y).sum::<f32>();
+    let cosine = |a: usize, b: usize| {
+        vectors[a]
+            .iter()
+            .zip(&vectors[b])
+            .map(|(x, y)| x * y)
+            .sum::<f32>()
+    };
     assert_eq!(embedder.dimension(), 384);
-    assert!(cosine(0, 1) > cosine(0, 2), "{} against {}", cosine(0, 1), cosine(0, 2));
+    assert!(
+        cosine(0, 1) > cosine(0, 2),
+        "{} against {}",
+        cosine(0, 1),
+        cosine(0, 2)
+    );
 }
 
 #[test]
@@ -29,26 +40,51 @@ fn runbooks_are_found_by_their_meaning() {
     let embedder = MiniLm::locate_and_load().unwrap();
     let retriever = Retriever::new(shipped(), Some(Arc::new(embedder))).unwrap();
     let asked = [
-        ("RAM ceiling reached, process terminated by the kernel again and again", "memory-limit-too-low"),
-        ("the new release throws exceptions, go back to the version before", "rollback-safely"),
+        (
+            "RAM ceiling reached, process terminated by the kernel again and again",
+            "memory-limit-too-low",
+        ),
+        (
+            "the new release throws exceptions, go back to the version before",
+            "rollback-safely",
+        ),
         ("storage almost exhausted", "disk-filling"),
         ("names of hosts cannot be resolved", "dns-failure"),
     ];
     for (query, expected) in asked {
-        let found: Vec<_> = retriever.search(query, 5).unwrap().into_iter().map(|p| p.document.0).collect();
-        assert!(found.iter().any(|d| d == expected), "{query}: {expected} is not among {found:?}");
+        let found: Vec<_> = retriever
+            .search(query, 5)
+            .unwrap()
+            .into_iter()
+            .map(|p| p.document.0)
+            .collect();
+        assert!(
+            found.iter().any(|d| d == expected),
+            "{query}: {expected} is not among {found:?}"
+        );
     }
 }
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn alerts_without_names_find_their_runbooks() {
-    let set = PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set")).join("runbooks");
+    let set = PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set"))
+        .join("runbooks");
     let embedder = MiniLm::locate_and_load().unwrap();
-    let corpus = documents(&set.join("documents.jsonl.xz")).unwrap().iter().map(strip_alert_name).collect();
+    let corpus = documents(&set.join("documents.jsonl.xz"))
+        .unwrap()
+        .iter()
+        .map(strip_alert_name)
+        .collect();
     let asked = questions(&set.join("queries-dev.jsonl"), true).unwrap();
     let retriever = Retriever::new(corpus, Some(Arc::new(embedder))).unwrap();
     let report = evaluate(&retriever, &asked, || 0.0, |_, _| ()).unwrap();
-    eprintln!("recall@1 {:.3}, recall@5 {:.3}, MRR {:.3}", report.recall_at_1, report.recall_at_5, report.mrr);
-    assert!(report.recall_at_1 >= 0.82 && report.recall_at_5 >= 0.96, "{report:?}");
+    eprintln!(
+        "recall@1 {:.3}, recall@5 {:.3}, MRR {:.3}",
+        report.recall_at_1, report.recall_at_5, report.mrr
+    );
+    assert!(
+        report.recall_at_1 >= 0.82 && report.recall_at_5 >= 0.96,
+        "{report:?}"
+    );
 }

@@ -21,11 +21,17 @@ impl TokenCounter {
     /// # Errors
     /// Returns an error if the file is missing or is not a tokenizer.
     pub fn load(dir: &Path) -> PortResult<Self> {
-        let damaged = |why: String| PortError::Damaged { what: dir.join(model::TOKENIZER).display().to_string(), why };
-        let mut tokenizer = Tokenizer::from_bytes(model::read(dir, model::TOKENIZER)?).map_err(|e| damaged(e.to_string()))?;
+        let damaged = |why: String| PortError::Damaged {
+            what: dir.join(model::TOKENIZER).display().to_string(),
+            why,
+        };
+        let mut tokenizer = Tokenizer::from_bytes(model::read(dir, model::TOKENIZER)?)
+            .map_err(|e| damaged(e.to_string()))?;
         // The file asks for padding and for truncation; both would make the count wrong.
         tokenizer.with_padding(None);
-        tokenizer.with_truncation(None).map_err(|e| damaged(e.to_string()))?;
+        tokenizer
+            .with_truncation(None)
+            .map_err(|e| damaged(e.to_string()))?;
         Ok(Self(tokenizer))
     }
 
@@ -33,7 +39,9 @@ impl TokenCounter {
     /// a text, returns its length in bytes, which is never too low.
     #[must_use]
     pub fn count(&self, text: &str) -> usize {
-        self.0.encode_fast(text, false).map_or(text.len(), |encoding| encoding.len())
+        self.0
+            .encode_fast(text, false)
+            .map_or(text.len(), |encoding| encoding.len())
     }
 }
 
@@ -44,9 +52,15 @@ mod tests {
     #[test]
     fn a_missing_or_damaged_tokenizer_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(matches!(TokenCounter::load(dir.path()), Err(PortError::NotFound { .. })));
+        assert!(matches!(
+            TokenCounter::load(dir.path()),
+            Err(PortError::NotFound { .. })
+        ));
         std::fs::write(dir.path().join(model::TOKENIZER), b"{}").unwrap();
-        assert!(matches!(TokenCounter::load(dir.path()), Err(PortError::Damaged { .. })));
+        assert!(matches!(
+            TokenCounter::load(dir.path()),
+            Err(PortError::Damaged { .. })
+        ));
     }
 
     #[test]
@@ -54,7 +68,10 @@ mod tests {
         let dir = model::locate().unwrap();
         let counter = TokenCounter::load(&dir).unwrap();
         assert_eq!((counter.count(""), counter.count("memory")), (0, 1));
-        assert!(counter.count("kubectl") > 1, "a word that the vocabulary lacks is several tokens");
+        assert!(
+            counter.count("kubectl") > 1,
+            "a word that the vocabulary lacks is several tokens"
+        );
         assert_eq!(counter.count(&"memory ".repeat(3_000)), 3_000);
     }
 }

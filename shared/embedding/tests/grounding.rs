@@ -21,11 +21,19 @@ fn the_cache_never_answers_for_another_alert_where_plain_similarity_would() {
     let (model, data) = folders();
     let embedder = MiniLm::load(&model).unwrap();
     for named in [true, false] {
-        let report = reuse(&alerts(&data.join("queries-dev.jsonl"), named).unwrap(), &embedder, CacheSettings::default()).unwrap();
+        let report = reuse(
+            &alerts(&data.join("queries-dev.jsonl"), named).unwrap(),
+            &embedder,
+            CacheSettings::default(),
+        )
+        .unwrap();
         println!("named {named}: {report:?}");
         assert_eq!(report.false_hits, 0);
         assert!(report.hits * 100 >= report.askings * 95, "{report:?}");
-        assert!(report.alike > 0, "the set holds alerts that plain similarity takes for one another: {report:?}");
+        assert!(
+            report.alike > 0,
+            "the set holds alerts that plain similarity takes for one another: {report:?}"
+        );
     }
 }
 
@@ -34,14 +42,22 @@ fn the_cache_never_answers_for_another_alert_where_plain_similarity_would() {
 fn passages_are_shortened_to_the_budget_as_the_tokenizer_counts_it() {
     let (model, data) = folders();
     let counter = TokenCounter::load(&model).unwrap();
-    let retriever = Retriever::new(documents(&data.join("documents.jsonl.xz")).unwrap(), None).unwrap();
+    let retriever =
+        Retriever::new(documents(&data.join("documents.jsonl.xz")).unwrap(), None).unwrap();
     for named in [true, false] {
         let questions = questions(&data.join("queries-dev.jsonl"), !named).unwrap();
         for target in [800, 400, 200] {
-            let report = shortening(&retriever, &questions, target, &|text| counter.count(text)).unwrap();
+            let report =
+                shortening(&retriever, &questions, target, &|text| counter.count(text)).unwrap();
             println!("named {named}: {report:?}");
-            assert!(report.tokens_max <= target && report.shortened > 0, "{report:?}");
-            assert!(report.right_after >= report.right_before - 0.05, "{report:?}");
+            assert!(
+                report.tokens_max <= target && report.shortened > 0,
+                "{report:?}"
+            );
+            assert!(
+                report.right_after >= report.right_before - 0.05,
+                "{report:?}"
+            );
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Reads files that people write: secret tokens, [texts](text) and [tables](table).
 //!
-//! Tokens change: Kubernetes replaces the mounted token of a service account well before it expires,
-//! and people or secret stores replace others. Callers must therefore ask for the token before each
-//! use. The file is checked at most once a second, and read only if it has changed or its token was
-//! refused.
+//! Tokens change: Kubernetes replaces the mounted token of a service account well before it
+//! expires, and people or secret stores replace others. Callers must therefore ask for the token
+//! before each use. The file is checked at most once a second, and read only if it has changed or
+//! its token was refused.
 
 pub mod table;
 pub mod text;
@@ -56,7 +56,11 @@ struct Version {
 
 impl Version {
     fn of(metadata: &Metadata) -> std::io::Result<Self> {
-        Ok(Self { inode: metadata.ino(), modified: metadata.modified()?, bytes: metadata.len() })
+        Ok(Self {
+            inode: metadata.ino(),
+            modified: metadata.modified()?,
+            bytes: metadata.len(),
+        })
     }
 
     /// Returns true if no process is writing to the file any more. The clock of a file server may
@@ -71,7 +75,9 @@ impl Version {
 
 impl std::fmt::Debug for TokenFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("TokenFile").field("path", &self.path).finish_non_exhaustive()
+        f.debug_struct("TokenFile")
+            .field("path", &self.path)
+            .finish_non_exhaustive()
     }
 }
 
@@ -85,7 +91,14 @@ impl TokenFile {
         match read(&path) {
             Ok((version, token)) => {
                 let version = version.filter(|version| version.is_complete(SystemTime::now()));
-                Ok(Self { path, cached: Mutex::new(CachedToken { token, version, checked_at: None }) })
+                Ok(Self {
+                    path,
+                    cached: Mutex::new(CachedToken {
+                        token,
+                        version,
+                        checked_at: None,
+                    }),
+                })
             }
             Err(why) => Err(TokenFileError { path, why }),
         }
@@ -95,7 +108,10 @@ impl TokenFile {
     #[must_use]
     pub fn current(&self) -> Arc<str> {
         let mut cached = self.cached();
-        if cached.checked_at.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL) {
+        if cached
+            .checked_at
+            .is_none_or(|at| at.elapsed() >= CHECK_INTERVAL)
+        {
             cached.checked_at = Some(Instant::now());
             self.refresh(&mut cached, SystemTime::now(), false);
         }
@@ -120,7 +136,10 @@ impl TokenFile {
     /// Reads the file if it has changed. If that fails, the last token stays in use, because a file
     /// may be missing while it is replaced, and some files are removed after they were read.
     fn refresh(&self, cached: &mut CachedToken, now: SystemTime, is_refused: bool) {
-        let Ok(version) = std::fs::metadata(&self.path).and_then(|metadata| Version::of(&metadata)) else { return };
+        let Ok(version) = std::fs::metadata(&self.path).and_then(|metadata| Version::of(&metadata))
+        else {
+            return;
+        };
         if !version.is_complete(now) || (cached.version == Some(version) && !is_refused) {
             return;
         }
@@ -148,16 +167,28 @@ impl TokenFile {
 fn read(path: &Path) -> Result<(Option<Version>, Arc<str>), String> {
     let unreadable = |error: std::io::Error| format!("cannot be read ({error})");
     let mut file = File::open(path).map_err(unreadable)?;
-    let version = |file: &File| file.metadata().and_then(|metadata| Version::of(&metadata)).map_err(unreadable);
+    let version = |file: &File| {
+        file.metadata()
+            .and_then(|metadata| Version::of(&metadata))
+            .map_err(unreadable)
+    };
     let before = version(&file)?;
     let mut bytes = Vec::new();
-    (&mut file).take(BYTES_MAX + 1).read_to_end(&mut bytes).map_err(unreadable)?;
+    (&mut file)
+        .take(BYTES_MAX + 1)
+        .read_to_end(&mut bytes)
+        .map_err(unreadable)?;
     if bytes.len() as u64 > BYTES_MAX {
-        return Err(format!("is longer than {BYTES_MAX} bytes, too long for a token"));
+        return Err(format!(
+            "is longer than {BYTES_MAX} bytes, too long for a token"
+        ));
     }
     let text = text::decode(&bytes).map_err(|error| error.to_string())?;
     let token = word(&text).ok_or("holds no token: expected one word of printable ASCII")?;
-    Ok((Some(before).filter(|before| version(&file).is_ok_and(|after| after == *before)), token.into()))
+    Ok((
+        Some(before).filter(|before| version(&file).is_ok_and(|after| after == *before)),
+        token.into(),
+    ))
 }
 
 /// Returns the token without surrounding white space and the byte-order mark that editors put

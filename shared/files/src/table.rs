@@ -1,4 +1,5 @@
-//! Reads tables that spreadsheets export: separated by commas, semicolons or tabs, with or without quotes, with a decimal point or comma.
+//! Reads tables that spreadsheets export: separated by commas, semicolons or tabs, with or without
+//! quotes, with a decimal point or comma.
 
 /// The cells of a table as text, without empty rows.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,7 +34,8 @@ enum Decimal {
 }
 
 impl Table {
-    /// Parses a table. The separator is the one that occurs most often in the first row, unless a `sep=` line names it.
+    /// Parses a table. The separator is the one that occurs most often in the first row, unless a
+    /// `sep=` line names it.
     ///
     /// # Errors
     /// Returns an error if a closing quote is missing.
@@ -41,11 +43,17 @@ impl Table {
         let text = text.trim_start_matches('\u{feff}');
         // A line such as `sep=;` before the header names the separator. Excel supports such lines.
         let (declared, body) = match text.split_once('\n') {
-            Some((first, rest)) if first.len() == 5 && first.starts_with("sep=") => (first.chars().last(), rest),
+            Some((first, rest)) if first.len() == 5 && first.starts_with("sep=") => {
+                (first.chars().last(), rest)
+            }
             _ => (None, text),
         };
         let first_line = if declared.is_some() { 2 } else { 1 };
-        let rows = rows(body, declared.unwrap_or_else(|| separator(body)), first_line)?;
+        let rows = rows(
+            body,
+            declared.unwrap_or_else(|| separator(body)),
+            first_line,
+        )?;
         let decimal = decimal(&rows);
         Ok(Self { rows, decimal })
     }
@@ -56,12 +64,18 @@ impl Table {
     /// Returns an error if the cell is not a number, or if its separators are ambiguous.
     pub fn number(&self, cell: &str) -> Result<f64, String> {
         let cell = cell.trim();
-        let unclear = || format!("`{cell}` is ambiguous: use a decimal point and no thousands separators");
+        let unclear =
+            || format!("`{cell}` is ambiguous: use a decimal point and no thousands separators");
         match self.decimal {
             Decimal::Comma if cell.contains('.') => Err(unclear()),
-            Decimal::Comma => cell.replacen(',', ".", 1).parse().map_err(|_| format!("`{cell}` is not a number")),
+            Decimal::Comma => cell
+                .replacen(',', ".", 1)
+                .parse()
+                .map_err(|_| format!("`{cell}` is not a number")),
             Decimal::Ambiguous if cell.contains(',') => Err(unclear()),
-            Decimal::Point | Decimal::Ambiguous => cell.parse().map_err(|_| format!("`{cell}` is not a number")),
+            Decimal::Point | Decimal::Ambiguous => cell
+                .parse()
+                .map_err(|_| format!("`{cell}` is not a number")),
         }
     }
 }
@@ -70,20 +84,32 @@ impl Row {
     /// Returns the index of a column by its name. Ignores upper and lower case.
     #[must_use]
     pub fn column(&self, name: &str) -> Option<usize> {
-        self.cells.iter().position(|cell| cell.trim().eq_ignore_ascii_case(name))
+        self.cells
+            .iter()
+            .position(|cell| cell.trim().eq_ignore_ascii_case(name))
     }
 }
 
 fn separator(text: &str) -> char {
-    let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
+    let first = text
+        .lines()
+        .find(|line| !line.trim().is_empty())
+        .unwrap_or_default();
     let mut is_quoted = false;
     let mut counts = [(',', 0), (';', 0), ('\t', 0)];
     for letter in first.chars() {
         is_quoted ^= letter == '"';
-        counts.iter_mut().filter(|(separator, _)| !is_quoted && *separator == letter).for_each(|(_, count)| *count += 1);
+        counts
+            .iter_mut()
+            .filter(|(separator, _)| !is_quoted && *separator == letter)
+            .for_each(|(_, count)| *count += 1);
     }
     // `max_by_key` returns the last maximum, so the reversed order prefers the first separator.
-    counts.iter().rev().max_by_key(|(_, count)| *count).map_or(',', |(separator, _)| *separator)
+    counts
+        .iter()
+        .rev()
+        .max_by_key(|(_, count)| *count)
+        .map_or(',', |(separator, _)| *separator)
 }
 
 fn rows(text: &str, separator: char, first_line: usize) -> Result<Vec<Row>, TableError> {
@@ -107,7 +133,10 @@ fn rows(text: &str, separator: char, first_line: usize) -> Result<Vec<Row>, Tabl
             _ if quote.is_some() => cell.push(letter),
             '\n' => {
                 cells.push(std::mem::take(&mut cell));
-                rows.push(Row { line: begins, cells: std::mem::take(&mut cells) });
+                rows.push(Row {
+                    line: begins,
+                    cells: std::mem::take(&mut cells),
+                });
                 begins = line;
             }
             '\r' => {}
@@ -116,20 +145,32 @@ fn rows(text: &str, separator: char, first_line: usize) -> Result<Vec<Row>, Tabl
         }
     }
     if let Some(line) = quote {
-        return Err(TableError { line, why: "a quoted cell has no closing quote".to_owned() });
+        return Err(TableError {
+            line,
+            why: "a quoted cell has no closing quote".to_owned(),
+        });
     }
     cells.push(cell);
-    rows.push(Row { line: begins, cells });
+    rows.push(Row {
+        line: begins,
+        cells,
+    });
     rows.retain(|row| row.cells.iter().any(|cell| !cell.trim().is_empty()));
     Ok(rows)
 }
 
-/// Determines the meaning of commas. A comma that is not followed by exactly three digits is a decimal comma, and so are all others in the
-/// table.
+/// Determines the meaning of commas. A comma that is not followed by exactly three digits is a
+/// decimal comma, and so are all others in the table.
 fn decimal(rows: &[Row]) -> Decimal {
     let mut found = Decimal::Point;
-    for cell in rows.iter().flat_map(|row| &row.cells).filter(|cell| cell.contains(',')) {
-        let Some((whole, fraction)) = cell.trim().split_once(',') else { continue };
+    for cell in rows
+        .iter()
+        .flat_map(|row| &row.cells)
+        .filter(|cell| cell.contains(','))
+    {
+        let Some((whole, fraction)) = cell.trim().split_once(',') else {
+            continue;
+        };
         let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
         if !is_digits(whole.trim_start_matches(['-', '+'])) || !is_digits(fraction) {
             continue;
@@ -147,7 +188,12 @@ mod tests {
     use super::*;
 
     fn cells(text: &str) -> Vec<Vec<String>> {
-        Table::parse(text).unwrap().rows.into_iter().map(|row| row.cells).collect()
+        Table::parse(text)
+            .unwrap()
+            .rows
+            .into_iter()
+            .map(|row| row.cells)
+            .collect()
     }
 
     #[test]
@@ -162,15 +208,28 @@ mod tests {
         ] {
             assert_eq!(cells(text), plain, "{text:?}");
         }
-        assert_eq!(cells("a,b\n\"x, \"\"y\"\"\nz\",5\" pipe\n")[1], ["x, \"y\"\nz", "5\" pipe"]);
+        assert_eq!(
+            cells("a,b\n\"x, \"\"y\"\"\nz\",5\" pipe\n")[1],
+            ["x, \"y\"\nz", "5\" pipe"]
+        );
         assert_eq!(Table::parse("").unwrap().rows, []);
     }
 
     #[test]
     fn reports_lines_and_columns() {
         let table = Table::parse("sep=;\n\n Timestamp ;VALUE\n\"a\nb\";1\nc;2\n").unwrap();
-        assert_eq!(table.rows.iter().map(|row| row.line).collect::<Vec<_>>(), [3, 4, 6]);
-        assert_eq!((table.rows[0].column("timestamp"), table.rows[0].column("value"), table.rows[0].column("x")), (Some(0), Some(1), None));
+        assert_eq!(
+            table.rows.iter().map(|row| row.line).collect::<Vec<_>>(),
+            [3, 4, 6]
+        );
+        assert_eq!(
+            (
+                table.rows[0].column("timestamp"),
+                table.rows[0].column("value"),
+                table.rows[0].column("x")
+            ),
+            (Some(0), Some(1), None)
+        );
         assert_eq!(Table::parse("a,b\n1,2\n3,\"4\n").unwrap_err().line, 3);
     }
 
@@ -179,8 +238,20 @@ mod tests {
         let number = |text: &str, cell: &str| Table::parse(text).unwrap().number(cell);
         assert_eq!(number("a;b\n1;2,5\n1;1,234\n", "1,234"), Ok(1.234));
         assert_eq!(number("a,b\n1,2.5\n", " 2.5 "), Ok(2.5));
-        assert!(number("a;b\n1;1,234\n", "1,234").unwrap_err().contains("thousands"), "1.234 or 1234");
-        assert!(number("a;b\n1;2,5\n1;1.234\n", "1.234").is_err(), "1.234 or 1234");
-        assert!(number("a,b\n1,x\n", "x").unwrap_err().contains("`x` is not a number"));
+        assert!(
+            number("a;b\n1;1,234\n", "1,234")
+                .unwrap_err()
+                .contains("thousands"),
+            "1.234 or 1234"
+        );
+        assert!(
+            number("a;b\n1;2,5\n1;1.234\n", "1.234").is_err(),
+            "1.234 or 1234"
+        );
+        assert!(
+            number("a,b\n1,x\n", "x")
+                .unwrap_err()
+                .contains("`x` is not a number")
+        );
     }
 }

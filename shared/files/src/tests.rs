@@ -8,7 +8,10 @@ struct Fixture {
 impl Fixture {
     fn new(content: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let fixture = Self { path: folder.path().join("token"), _folder: folder };
+        let fixture = Self {
+            path: folder.path().join("token"),
+            _folder: folder,
+        };
         fixture.write(content, 3600);
         fixture
     }
@@ -16,13 +19,22 @@ impl Fixture {
     /// Writes the file with a modification time `age_s` seconds ago.
     fn write(&self, content: &str, age_s: u64) {
         std::fs::write(&self.path, content).unwrap();
-        File::options().write(true).open(&self.path).unwrap().set_modified(SystemTime::now() - Duration::from_secs(age_s)).unwrap();
+        File::options()
+            .write(true)
+            .open(&self.path)
+            .unwrap()
+            .set_modified(SystemTime::now() - Duration::from_secs(age_s))
+            .unwrap();
     }
 }
 
 fn refresh(file: &TokenFile, after_s: u64) -> Arc<str> {
     let mut cached = file.cached();
-    file.refresh(&mut cached, SystemTime::now() + Duration::from_secs(after_s), false);
+    file.refresh(
+        &mut cached,
+        SystemTime::now() + Duration::from_secs(after_s),
+        false,
+    );
     cached.token.clone()
 }
 
@@ -37,9 +49,18 @@ fn rereads_only_changed_file() {
     // is read again.
     let version = Version::of(&std::fs::metadata(&fixture.path).unwrap()).unwrap();
     std::fs::write(&fixture.path, "thirds").unwrap();
-    File::options().write(true).open(&fixture.path).unwrap().set_modified(version.modified).unwrap();
+    File::options()
+        .write(true)
+        .open(&fixture.path)
+        .unwrap()
+        .set_modified(version.modified)
+        .unwrap();
     assert_eq!(&*refresh(&file, 0), "second");
-    assert_eq!(file.in_place_of("second").as_deref(), Some("thirds"), "a refused token is reason enough to read");
+    assert_eq!(
+        file.in_place_of("second").as_deref(),
+        Some("thirds"),
+        "a refused token is reason enough to read"
+    );
 }
 
 #[test]
@@ -61,7 +82,11 @@ fn ignores_partly_written_token() {
     assert_eq!(&*refresh(&file, 0), "complete-token");
     assert_eq!(file.in_place_of("complete-token"), None);
     fixture.write("new-token", 0);
-    assert_eq!(&*refresh(&file, 2), "new-token", "it has not changed for two seconds");
+    assert_eq!(
+        &*refresh(&file, 2),
+        "new-token",
+        "it has not changed for two seconds"
+    );
 }
 
 #[test]
@@ -71,10 +96,16 @@ fn keeps_last_token_if_file_is_invalid() {
     for bad in ["", " \n", "two words", "caf\u{e9}", &"a".repeat(70_000)] {
         fixture.write(bad, 60);
         assert_eq!(&*refresh(&file, 0), "first");
-        assert!(TokenFile::open(&fixture.path).is_err(), "opening an invalid file must fail");
+        assert!(
+            TokenFile::open(&fixture.path).is_err(),
+            "opening an invalid file must fail"
+        );
     }
     std::fs::remove_file(&fixture.path).unwrap();
-    assert_eq!((&*refresh(&file, 0), file.in_place_of("first")), ("first", None));
+    assert_eq!(
+        (&*refresh(&file, 0), file.in_place_of("first")),
+        ("first", None)
+    );
     let missing = TokenFile::open(&fixture.path).unwrap_err().to_string();
     assert!(missing.contains("token: cannot be read"), "{missing}");
 }
@@ -86,14 +117,22 @@ fn replaces_refused_token_only_with_different_one() {
     assert_eq!(file.in_place_of("expired"), None);
     fixture.write("fresh", 60);
     assert_eq!(file.in_place_of("expired").as_deref(), Some("fresh"));
-    assert_eq!(file.in_place_of("expired").as_deref(), Some("fresh"), "another caller was refused with the same one");
+    assert_eq!(
+        file.in_place_of("expired").as_deref(),
+        Some("fresh"),
+        "another caller was refused with the same one"
+    );
     assert!(!format!("{file:?}").contains("fresh"));
 }
 
 #[test]
 fn accepts_byte_order_mark_and_utf16() {
     let token = "0123456789abcdef";
-    let wide: Vec<u8> = "\u{feff}".encode_utf16().chain(token.encode_utf16()).flat_map(u16::to_le_bytes).collect();
+    let wide: Vec<u8> = "\u{feff}"
+        .encode_utf16()
+        .chain(token.encode_utf16())
+        .flat_map(u16::to_le_bytes)
+        .collect();
     for saved in [format!("\u{feff}{token}\r\n").into_bytes(), wide] {
         let fixture = Fixture::new("");
         std::fs::write(&fixture.path, saved).unwrap();

@@ -21,56 +21,101 @@ pub struct Rollout {
 }
 
 /// Returns the newest rollout of a workload, if it happened shortly before `since`.
-pub fn rollout_before(inventory: &Inventory, workload: &Subject, since: Timestamp) -> Option<Rollout> {
+pub fn rollout_before(
+    inventory: &Inventory,
+    workload: &Subject,
+    since: Timestamp,
+) -> Option<Rollout> {
     if workload.kind != Kind::Deployment.as_str() {
         return None;
     }
-    let of_namespace =
-        inventory.replica_sets.range((workload.namespace.clone(), String::new())..).take_while(|(key, _)| key.0 == workload.namespace);
-    let is_own = |set: &&ReplicaSet| set.owner.as_ref().is_some_and(|owner| owner.kind == workload.kind && owner.name == workload.name);
+    let of_namespace = inventory
+        .replica_sets
+        .range((workload.namespace.clone(), String::new())..)
+        .take_while(|(key, _)| key.0 == workload.namespace);
+    let is_own = |set: &&ReplicaSet| {
+        set.owner
+            .as_ref()
+            .is_some_and(|owner| owner.kind == workload.kind && owner.name == workload.name)
+    };
     let mut sets: Vec<&ReplicaSet> = of_namespace.map(|(_, set)| set).filter(is_own).collect();
     sets.sort_by_key(|set| set.revision);
     let newest = sets.pop()?;
     let before = sets.pop();
     let ago = shortly_before(since, newest.created)?;
-    let what = before.map_or_else(|| "it was deployed for the first time".to_owned(), |before| difference(newest, before));
-    Some(Rollout { what: format!("{ago}, {what}"), can_roll_back: before.is_some() })
+    let what = before.map_or_else(
+        || "it was deployed for the first time".to_owned(),
+        |before| difference(newest, before),
+    );
+    Some(Rollout {
+        what: format!("{ago}, {what}"),
+        can_roll_back: before.is_some(),
+    })
 }
 
 /// Describes how two revisions differ.
 fn difference(newest: &ReplicaSet, before: &ReplicaSet) -> String {
     let mut found = Vec::new();
     if before.images != newest.images {
-        let changed = newest.images.iter().zip(&before.images).find(|(new, old)| new != old);
-        found.push(
-            changed.map_or_else(
-                || "its containers were changed".to_owned(),
-                |(new, old)| format!("its image was changed from {old} to {new}"),
-            ),
-        );
+        let changed = newest
+            .images
+            .iter()
+            .zip(&before.images)
+            .find(|(new, old)| new != old);
+        found.push(changed.map_or_else(
+            || "its containers were changed".to_owned(),
+            |(new, old)| format!("its image was changed from {old} to {new}"),
+        ));
     }
     found.extend(newest.config.differences_from(&before.config));
-    if found.is_empty() { "its pod template was changed, with the same images".to_owned() } else { found.join(", and ") }
+    if found.is_empty() {
+        "its pod template was changed, with the same images".to_owned()
+    } else {
+        found.join(", and ")
+    }
 }
 
 /// Returns the ConfigMaps among these sources that were changed shortly before `since`.
-pub fn config_before(inventory: &Inventory, namespace: &str, config: &ConfigSources, since: Timestamp) -> Vec<String> {
-    let known =
-        config.config_maps.iter().filter_map(|name| Some((name, inventory.config_maps.get(&(namespace.to_owned(), name.clone()))?)));
-    let mut changed: Vec<_> = known.filter_map(|(name, map)| Some((map, name, shortly_before(since, map.changed)?))).collect();
+pub fn config_before(
+    inventory: &Inventory,
+    namespace: &str,
+    config: &ConfigSources,
+    since: Timestamp,
+) -> Vec<String> {
+    let known = config.config_maps.iter().filter_map(|name| {
+        Some((
+            name,
+            inventory
+                .config_maps
+                .get(&(namespace.to_owned(), name.clone()))?,
+        ))
+    });
+    let mut changed: Vec<_> = known
+        .filter_map(|(name, map)| Some((map, name, shortly_before(since, map.changed)?)))
+        .collect();
     changed.sort_by_key(|(map, ..)| std::cmp::Reverse(map.changed));
     let described = |(map, name, ago): (&ConfigMap, &String, String)| {
-        let what = if map.changed > map.created { "changed" } else { "created" };
+        let what = if map.changed > map.created {
+            "changed"
+        } else {
+            "created"
+        };
         format!("{ago}, ConfigMap {name} was {what}")
     };
-    changed.into_iter().take(CONFIG_MAPS_MAX).map(described).collect()
+    changed
+        .into_iter()
+        .take(CONFIG_MAPS_MAX)
+        .map(described)
+        .collect()
 }
 
 /// Describes how long before `since` a change happened. `None` if it is not a likely cause.
 fn shortly_before(since: Timestamp, changed: Timestamp) -> Option<String> {
     let distance_ms = since.since_ms(changed);
-    (-AFTER_MS..BEFORE_MS).contains(&distance_ms).then(|| match distance_ms / 60_000 {
-        minutes @ 1.. => format!("{minutes} min before"),
-        _ => "just before".to_owned(),
-    })
+    (-AFTER_MS..BEFORE_MS)
+        .contains(&distance_ms)
+        .then(|| match distance_ms / 60_000 {
+            minutes @ 1.. => format!("{minutes} min before"),
+            _ => "just before".to_owned(),
+        })
 }

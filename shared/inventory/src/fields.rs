@@ -1,11 +1,15 @@
-//! Reads fields of API objects. A field that is missing, `null` or of another type counts as absent.
+//! Reads fields of API objects. A field that is missing, `null` or of another type counts as
+//! absent.
 
 use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 pub fn text<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
-    object.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty())
+    object
+        .pointer(pointer)
+        .and_then(Value::as_str)
+        .filter(|text| !text.is_empty())
 }
 
 pub fn owned(object: &Value, pointer: &str) -> String {
@@ -13,15 +17,24 @@ pub fn owned(object: &Value, pointer: &str) -> String {
 }
 
 pub fn list<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
-    object.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+    object
+        .pointer(pointer)
+        .and_then(Value::as_array)
+        .map_or(&[], Vec::as_slice)
 }
 
 pub fn count(object: &Value, pointer: &str) -> Option<u32> {
-    object.pointer(pointer).and_then(Value::as_u64).map(|count| u32::try_from(count).unwrap_or(u32::MAX))
+    object
+        .pointer(pointer)
+        .and_then(Value::as_u64)
+        .map(|count| u32::try_from(count).unwrap_or(u32::MAX))
 }
 
 pub fn boolean(object: &Value, pointer: &str) -> bool {
-    object.pointer(pointer).and_then(Value::as_bool).unwrap_or(false)
+    object
+        .pointer(pointer)
+        .and_then(Value::as_bool)
+        .unwrap_or(false)
 }
 
 /// Parses a time in RFC 3339, the format of the API server.
@@ -31,8 +44,14 @@ pub fn time(object: &Value, pointer: &str) -> Option<Timestamp> {
 }
 
 pub fn texts(object: &Value, pointer: &str) -> BTreeMap<String, String> {
-    let fields = object.pointer(pointer).and_then(Value::as_object).into_iter().flatten();
-    fields.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect()
+    let fields = object
+        .pointer(pointer)
+        .and_then(Value::as_object)
+        .into_iter()
+        .flatten();
+    fields
+        .filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())))
+        .collect()
 }
 
 /// An entry of `status.conditions`.
@@ -46,7 +65,10 @@ pub struct Condition {
 }
 
 pub fn condition(object: &Value, name: &str) -> Condition {
-    let Some(found) = list(object, "/status/conditions").iter().find(|condition| condition["type"] == name) else {
+    let Some(found) = list(object, "/status/conditions")
+        .iter()
+        .find(|condition| condition["type"] == name)
+    else {
         return Condition::default();
     };
     Condition {
@@ -71,16 +93,30 @@ mod tests {
         let object = json!({"a": "2026-01-05T08:00:00Z", "b": "2026-01-05T08:00:00.250000Z", "c": "soon", "d": null});
         assert_eq!(time(&object, "/a"), Some(Timestamp(1_767_600_000_000)));
         assert_eq!(time(&object, "/b"), Some(Timestamp(1_767_600_000_250)));
-        assert_eq!((time(&object, "/c"), time(&object, "/d"), time(&object, "/e")), (None, None, None));
+        assert_eq!(
+            (
+                time(&object, "/c"),
+                time(&object, "/d"),
+                time(&object, "/e")
+            ),
+            (None, None, None)
+        );
     }
 
     #[test]
     fn a_condition_without_an_entry_is_unknown() {
         let object = json!({"status": {"conditions": [{"type": "Ready", "status": "False", "reason": "Why"}, {"type": "Other"}]}});
         assert_eq!(
-            (condition(&object, "Ready").holds, condition(&object, "Other").holds, condition(&object, "Third").holds),
+            (
+                condition(&object, "Ready").holds,
+                condition(&object, "Other").holds,
+                condition(&object, "Third").holds
+            ),
             (Some(false), None, None)
         );
-        assert_eq!(condition(&json!({"status": {"conditions": null}}), "Ready"), Condition::default());
+        assert_eq!(
+            condition(&json!({"status": {"conditions": null}}), "Ready"),
+            Condition::default()
+        );
     }
 }

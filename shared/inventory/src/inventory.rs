@@ -3,8 +3,8 @@
 use crate::Kind;
 use crate::fields::text;
 use crate::record::{
-    Autoscaler, Certificate, Claim, ConfigMap, Controller, CronJob, EndpointSlice, Event, Job, Node, Pod, Quota, Record, ReplicaSet,
-    Service,
+    Autoscaler, Certificate, Claim, ConfigMap, Controller, CronJob, EndpointSlice, Event, Job,
+    Node, Pod, Quota, Record, ReplicaSet, Service,
 };
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,7 +65,12 @@ impl<T: Record> Table for Objects<T> {
 /// Returns the key from an object's own metadata; `None` if it has no name.
 #[must_use]
 pub fn key_of(object: &Value) -> Option<Key> {
-    Some((text(object, "/metadata/namespace").unwrap_or_default().to_owned(), text(object, "/metadata/name")?.to_owned()))
+    Some((
+        text(object, "/metadata/namespace")
+            .unwrap_or_default()
+            .to_owned(),
+        text(object, "/metadata/name")?.to_owned(),
+    ))
 }
 
 impl Inventory {
@@ -133,7 +138,9 @@ impl Inventory {
     /// objects that are not in the list.
     pub fn end_of_list(&mut self, kind: Kind, namespace: Option<&str>, listed: &BTreeSet<Key>) {
         if let Some(table) = self.table(kind) {
-            table.keep(&|key| namespace.is_some_and(|namespace| key.0 != namespace) || listed.contains(key));
+            table.keep(&|key| {
+                namespace.is_some_and(|namespace| key.0 != namespace) || listed.contains(key)
+            });
         }
         self.read.insert(kind);
     }
@@ -161,9 +168,19 @@ mod tests {
         for (namespace, name) in [("a", "one"), ("a", "two"), ("b", "one")] {
             inventory.put(Kind::Pod, &pod(namespace, name));
         }
-        inventory.end_of_list(Kind::Pod, Some("a"), &BTreeSet::from([("a".into(), "two".into())]));
+        inventory.end_of_list(
+            Kind::Pod,
+            Some("a"),
+            &BTreeSet::from([("a".into(), "two".into())]),
+        );
         let left: Vec<_> = inventory.pods.keys().cloned().collect();
-        assert_eq!(left, [("a".to_owned(), "two".to_owned()), ("b".to_owned(), "one".to_owned())]);
+        assert_eq!(
+            left,
+            [
+                ("a".to_owned(), "two".to_owned()),
+                ("b".to_owned(), "one".to_owned())
+            ]
+        );
         assert!(inventory.has_read(Kind::Pod));
         inventory.end_of_list(Kind::Pod, None, &BTreeSet::new());
         assert!(inventory.pods.is_empty());
@@ -172,7 +189,11 @@ mod tests {
     #[test]
     fn every_kind_of_the_inventory_has_a_table() {
         let mut inventory = Inventory::default();
-        assert!(Inventory::KINDS.into_iter().all(|kind| inventory.table(kind).is_some()));
+        assert!(
+            Inventory::KINDS
+                .into_iter()
+                .all(|kind| inventory.table(kind).is_some())
+        );
         inventory.put(Kind::Secret, &pod("a", "one"));
         inventory.put(Kind::Pod, &json!({"metadata": null}));
         assert!(inventory.pods.is_empty());

@@ -102,20 +102,43 @@ impl Kind {
             Self::Deployment => ("Deployment", "deployments", "apps", "v1"),
             Self::ReplicaSet => ("ReplicaSet", "replicasets", "apps", "v1"),
             Self::Pod => ("Pod", "pods", "", "v1"),
-            Self::PersistentVolumeClaim => ("PersistentVolumeClaim", "persistentvolumeclaims", "", "v1"),
+            Self::PersistentVolumeClaim => {
+                ("PersistentVolumeClaim", "persistentvolumeclaims", "", "v1")
+            }
             Self::Secret => ("Secret", "secrets", "", "v1"),
-            Self::NetworkPolicy => ("NetworkPolicy", "networkpolicies", "networking.k8s.io", "v1"),
-            Self::PodDisruptionBudget => ("PodDisruptionBudget", "poddisruptionbudgets", "policy", "v1"),
-            Self::HorizontalPodAutoscaler => ("HorizontalPodAutoscaler", "horizontalpodautoscalers", "autoscaling", "v2"),
+            Self::NetworkPolicy => (
+                "NetworkPolicy",
+                "networkpolicies",
+                "networking.k8s.io",
+                "v1",
+            ),
+            Self::PodDisruptionBudget => (
+                "PodDisruptionBudget",
+                "poddisruptionbudgets",
+                "policy",
+                "v1",
+            ),
+            Self::HorizontalPodAutoscaler => (
+                "HorizontalPodAutoscaler",
+                "horizontalpodautoscalers",
+                "autoscaling",
+                "v2",
+            ),
             Self::ResourceQuota => ("ResourceQuota", "resourcequotas", "", "v1"),
             Self::Namespace => ("Namespace", "namespaces", "", "v1"),
             Self::Service => ("Service", "services", "", "v1"),
-            Self::ValidatingWebhookConfiguration => {
-                ("ValidatingWebhookConfiguration", "validatingwebhookconfigurations", "admissionregistration.k8s.io", "v1")
-            }
-            Self::MutatingWebhookConfiguration => {
-                ("MutatingWebhookConfiguration", "mutatingwebhookconfigurations", "admissionregistration.k8s.io", "v1")
-            }
+            Self::ValidatingWebhookConfiguration => (
+                "ValidatingWebhookConfiguration",
+                "validatingwebhookconfigurations",
+                "admissionregistration.k8s.io",
+                "v1",
+            ),
+            Self::MutatingWebhookConfiguration => (
+                "MutatingWebhookConfiguration",
+                "mutatingwebhookconfigurations",
+                "admissionregistration.k8s.io",
+                "v1",
+            ),
             Self::ApiService => ("APIService", "apiservices", "apiregistration.k8s.io", "v1"),
             Self::StatefulSet => ("StatefulSet", "statefulsets", "apps", "v1"),
             Self::DaemonSet => ("DaemonSet", "daemonsets", "apps", "v1"),
@@ -127,10 +150,20 @@ impl Kind {
             Self::Certificate => ("Certificate", "certificates", "cert-manager.io", "v1"),
             Self::Rollout => ("Rollout", "rollouts", "argoproj.io", "v1alpha1"),
             Self::LimitRange => ("LimitRange", "limitranges", "", "v1"),
-            Self::VerticalPodAutoscaler => ("VerticalPodAutoscaler", "verticalpodautoscalers", "autoscaling.k8s.io", "v1"),
+            Self::VerticalPodAutoscaler => (
+                "VerticalPodAutoscaler",
+                "verticalpodautoscalers",
+                "autoscaling.k8s.io",
+                "v1",
+            ),
             Self::ConfigMap => ("ConfigMap", "configmaps", "", "v1"),
         };
-        Resource { kind, plural, group, version }
+        Resource {
+            kind,
+            plural,
+            group,
+            version,
+        }
     }
 
     /// Returns the kind with this name, as used in an [`ObjectRef`].
@@ -162,7 +195,11 @@ impl Kind {
     pub const fn is_namespaced(self) -> bool {
         !matches!(
             self,
-            Self::Namespace | Self::Node | Self::ValidatingWebhookConfiguration | Self::MutatingWebhookConfiguration | Self::ApiService
+            Self::Namespace
+                | Self::Node
+                | Self::ValidatingWebhookConfiguration
+                | Self::MutatingWebhookConfiguration
+                | Self::ApiService
         )
     }
 
@@ -170,11 +207,14 @@ impl Kind {
     /// it.
     #[must_use]
     pub const fn is_optional(self) -> bool {
-        matches!(self, Self::Certificate | Self::Rollout | Self::VerticalPodAutoscaler)
+        matches!(
+            self,
+            Self::Certificate | Self::Rollout | Self::VerticalPodAutoscaler
+        )
     }
 
-    /// Returns true if Picket asks only for the metadata of its objects, because their content may be
-    /// confidential.
+    /// Returns true if Picket asks only for the metadata of its objects, because their content may
+    /// be confidential.
     #[must_use]
     pub const fn is_read_without_content(self) -> bool {
         matches!(self, Self::ConfigMap)
@@ -184,13 +224,21 @@ impl Kind {
     #[must_use]
     pub fn api_version(self) -> String {
         let Resource { group, version, .. } = self.resource();
-        if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") }
+        if group.is_empty() {
+            version.to_owned()
+        } else {
+            format!("{group}/{version}")
+        }
     }
 
     /// Returns the path of the collection, in one namespace or in all.
     #[must_use]
     pub fn path(self, namespace: Option<&str>) -> String {
-        let root = if self.group().is_empty() { "/api" } else { "/apis" };
+        let root = if self.group().is_empty() {
+            "/api"
+        } else {
+            "/apis"
+        };
         let root = format!("{root}/{}", self.api_version());
         match namespace {
             Some(namespace) => format!("{root}/namespaces/{namespace}/{}", self.plural()),
@@ -207,7 +255,11 @@ impl Kind {
     /// Returns a reference to an object.
     #[must_use]
     pub fn named(self, namespace: &str, name: &str) -> ObjectRef {
-        ObjectRef { kind: self.as_str().to_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
+        ObjectRef {
+            kind: self.as_str().to_owned(),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        }
     }
 }
 
@@ -226,6 +278,9 @@ mod tests {
     #[test]
     fn collections_have_the_paths_of_kubernetes() {
         assert_eq!(Kind::Pod.path(None), "/api/v1/pods");
-        assert_eq!(Kind::EndpointSlice.path(Some("shop")), "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices");
+        assert_eq!(
+            Kind::EndpointSlice.path(Some("shop")),
+            "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices"
+        );
     }
 }

@@ -35,10 +35,21 @@ impl Listing {
     /// been read completely.
     pub fn update(&mut self, found: Vec<Problem>, now: Timestamp) {
         for problem in found {
-            let was_there_before = self.problems.get(&problem.workload).map_or(!self.is_initialized, |known| known.was_there_before);
-            self.problems.insert(problem.workload.clone(), ListedProblem { problem, was_there_before, last_seen: now });
+            let was_there_before = self
+                .problems
+                .get(&problem.workload)
+                .map_or(!self.is_initialized, |known| known.was_there_before);
+            self.problems.insert(
+                problem.workload.clone(),
+                ListedProblem {
+                    problem,
+                    was_there_before,
+                    last_seen: now,
+                },
+            );
         }
-        self.problems.retain(|_, listed| now.since_ms(listed.last_seen) < EXPIRY_MS);
+        self.problems
+            .retain(|_, listed| now.since_ms(listed.last_seen) < EXPIRY_MS);
         self.is_initialized = true;
     }
 

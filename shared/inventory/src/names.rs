@@ -11,7 +11,11 @@ impl Subject {
     /// is written as `_`.
     #[must_use]
     pub fn in_cluster(&self, cluster: &ClusterName) -> ServiceId {
-        let namespace = if self.namespace.is_empty() { "_" } else { &self.namespace };
+        let namespace = if self.namespace.is_empty() {
+            "_"
+        } else {
+            &self.namespace
+        };
         ServiceId::of_workload(cluster.clone(), namespace, &self.kind, &self.name)
     }
 }
@@ -29,12 +33,33 @@ impl Inventory {
             }
             let workload = self.workload_of(namespace, pod);
             let known = names.entry(workload).or_default();
-            let containers = pod.containers.iter().map(|container| container.id.clone()).filter(|id| !id.is_empty()).collect();
-            known.pods.insert(name.clone(), PodNames { uid: pod.uid.clone(), ips: pod.ips.clone(), containers });
+            let containers = pod
+                .containers
+                .iter()
+                .map(|container| container.id.clone())
+                .filter(|id| !id.is_empty())
+                .collect();
+            known.pods.insert(
+                name.clone(),
+                PodNames {
+                    uid: pod.uid.clone(),
+                    ips: pod.ips.clone(),
+                    containers,
+                },
+            );
             known.aliases.extend(pod.applications.iter().cloned());
-            known.aliases.extend(services.get(&(namespace, name)).into_iter().flatten().map(|service| (*service).to_owned()));
+            known.aliases.extend(
+                services
+                    .get(&(namespace, name))
+                    .into_iter()
+                    .flatten()
+                    .map(|service| (*service).to_owned()),
+            );
         }
-        let named = |(workload, names): (Subject, WorkloadNames)| WorkloadNames { workload: workload.in_cluster(cluster), ..names };
+        let named = |(workload, names): (Subject, WorkloadNames)| WorkloadNames {
+            workload: workload.in_cluster(cluster),
+            ..names
+        };
         names.into_iter().map(named).collect()
     }
 
@@ -42,17 +67,29 @@ impl Inventory {
     #[must_use]
     pub fn pod(&self, namespace: &str, name: &str) -> Option<(Subject, BTreeMap<String, String>)> {
         let pod = self.pods.get(&(namespace.to_owned(), name.to_owned()))?;
-        let limits = pod.containers.iter().filter(|container| !container.memory_limit.is_empty());
-        let limits = limits.map(|container| (container.name.clone(), container.memory_limit.clone())).collect();
+        let limits = pod
+            .containers
+            .iter()
+            .filter(|container| !container.memory_limit.is_empty());
+        let limits = limits
+            .map(|container| (container.name.clone(), container.memory_limit.clone()))
+            .collect();
         Some((self.workload_of(namespace, pod), limits))
     }
 
     /// Returns the Services for each pod, by namespace and name of the pod.
     fn services_by_pod(&self) -> BTreeMap<(&String, &String), BTreeSet<&str>> {
         let mut services: BTreeMap<(&String, &String), BTreeSet<&str>> = BTreeMap::new();
-        for ((namespace, _), slice) in self.slices.iter().filter(|(_, slice)| !slice.service.is_empty()) {
+        for ((namespace, _), slice) in self
+            .slices
+            .iter()
+            .filter(|(_, slice)| !slice.service.is_empty())
+        {
             for pod in &slice.pods {
-                services.entry((namespace, pod)).or_default().insert(&slice.service);
+                services
+                    .entry((namespace, pod))
+                    .or_default()
+                    .insert(&slice.service);
             }
         }
         services
@@ -93,17 +130,34 @@ mod tests {
                 "endpoints": [{"targetRef": {"kind": "Pod", "name": "db-0"}}]}),
         );
         let names = inventory.names(&"east".into());
-        let [agent, db] = names.as_slice() else { panic!("{names:?}") };
+        let [agent, db] = names.as_slice() else {
+            panic!("{names:?}")
+        };
         assert_eq!(
-            (agent.workload.to_string().as_str(), db.workload.to_string().as_str()),
+            (
+                agent.workload.to_string().as_str(),
+                db.workload.to_string().as_str()
+            ),
             ("east/shop/DaemonSet/agent", "east/shop/StatefulSet/db")
         );
-        assert_eq!(db.aliases, ["ledger", "ledger-proxy", "postgresql", "sql"].map(str::to_owned).into());
+        assert_eq!(
+            db.aliases,
+            ["ledger", "ledger-proxy", "postgresql", "sql"]
+                .map(str::to_owned)
+                .into()
+        );
         let known = &db.pods["db-0"];
         assert_eq!(
             (known.uid.as_str(), &known.ips, &known.containers),
-            ("uid-db-0", &vec!["10.0.0.7".to_owned()], &vec!["ab12".to_owned()])
+            (
+                "uid-db-0",
+                &vec!["10.0.0.7".to_owned()],
+                &vec!["ab12".to_owned()]
+            )
         );
-        assert!(agent.pods["agent-x"].ips.is_empty(), "the node's address is not the pod's");
+        assert!(
+            agent.pods["agent-x"].ips.is_empty(),
+            "the node's address is not the pod's"
+        );
     }
 }

@@ -17,7 +17,11 @@ pub struct Subject {
 
 impl Subject {
     pub(crate) fn new(kind: &str, (namespace, name): &Key) -> Self {
-        Self { namespace: namespace.clone(), kind: kind.to_owned(), name: name.clone() }
+        Self {
+            namespace: namespace.clone(),
+            kind: kind.to_owned(),
+            name: name.clone(),
+        }
     }
 
     pub(crate) fn key(&self) -> Key {
@@ -27,7 +31,11 @@ impl Subject {
     /// Returns the arguments for `kubectl`: `-n shop deployment/cart`.
     pub(crate) fn for_kubectl(&self) -> String {
         let named = format!("{}/{}", self.kind.to_lowercase(), self.name);
-        if self.namespace.is_empty() { named } else { format!("-n {} {named}", self.namespace) }
+        if self.namespace.is_empty() {
+            named
+        } else {
+            format!("-n {} {named}", self.namespace)
+        }
     }
 }
 

@@ -70,10 +70,22 @@ impl View {
     /// Applies an update.
     pub fn take(&mut self, update: Update) {
         match update {
-            Update::Put { kind, objects } => objects.iter().for_each(|object| self.inventory.put(kind, object)),
+            Update::Put { kind, objects } => objects
+                .iter()
+                .for_each(|object| self.inventory.put(kind, object)),
             Update::Removed { kind, key } => self.inventory.remove(kind, &key),
-            Update::EndOfList { kind, namespace, listed } => self.inventory.end_of_list(kind, namespace.as_deref(), &listed),
-            Update::Access { kind, namespace, access } => drop(self.access.insert((kind, namespace), access)),
+            Update::EndOfList {
+                kind,
+                namespace,
+                listed,
+            } => self
+                .inventory
+                .end_of_list(kind, namespace.as_deref(), &listed),
+            Update::Access {
+                kind,
+                namespace,
+                access,
+            } => drop(self.access.insert((kind, namespace), access)),
             // Reports for people name a kind that cannot be read. How recent the others are is not
             // shown.
             Update::Current { .. } => {}
@@ -84,15 +96,30 @@ impl View {
     /// number of namespaces.
     #[must_use]
     pub fn is_complete(&self, kinds: &[Kind], namespaces: usize) -> bool {
-        let settled =
-            |kind: &Kind| self.access.iter().filter(|((of, _), access)| of == kind && !matches!(access, Access::Lost { .. })).count();
-        kinds.iter().all(|kind| settled(kind) >= if kind.is_namespaced() { namespaces.max(1) } else { 1 })
+        let settled = |kind: &Kind| {
+            self.access
+                .iter()
+                .filter(|((of, _), access)| of == kind && !matches!(access, Access::Lost { .. }))
+                .count()
+        };
+        kinds.iter().all(|kind| {
+            settled(kind)
+                >= if kind.is_namespaced() {
+                    namespaces.max(1)
+                } else {
+                    1
+                }
+        })
     }
 
     /// Returns the kinds that the credentials do not allow to read.
     #[must_use]
     pub fn refused(&self) -> BTreeSet<Kind> {
-        self.access.iter().filter(|(_, access)| **access == Access::Refused).map(|((kind, _), _)| *kind).collect()
+        self.access
+            .iter()
+            .filter(|(_, access)| **access == Access::Refused)
+            .map(|((kind, _), _)| *kind)
+            .collect()
     }
 
     /// Returns the reason if the server does not answer for some kind.
@@ -113,12 +140,25 @@ mod tests {
     fn a_view_is_complete_when_every_kind_was_read_or_refused() {
         let mut view = View::default();
         let kinds = [Kind::Pod, Kind::Node];
-        let access = |kind, namespace: Option<&str>, access| Update::Access { kind, namespace: namespace.map(Into::into), access };
+        let access = |kind, namespace: Option<&str>, access| Update::Access {
+            kind,
+            namespace: namespace.map(Into::into),
+            access,
+        };
         view.take(access(Kind::Pod, Some("a"), Access::Watched));
         view.take(access(Kind::Node, None, Access::Refused));
         assert!(view.is_complete(&kinds, 1) && !view.is_complete(&kinds, 2));
-        view.take(access(Kind::Pod, Some("b"), Access::Lost { why: "refused".into() }));
+        view.take(access(
+            Kind::Pod,
+            Some("b"),
+            Access::Lost {
+                why: "refused".into(),
+            },
+        ));
         assert!(!view.is_complete(&kinds, 2));
-        assert_eq!((view.lost(), view.refused()), (Some("refused"), BTreeSet::from([Kind::Node])));
+        assert_eq!(
+            (view.lost(), view.refused()),
+            (Some("refused"), BTreeSet::from([Kind::Node]))
+        );
     }
 }

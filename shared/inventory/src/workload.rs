@@ -28,12 +28,17 @@ impl Group<'_> {
     /// Returns the pods that count for the workload: those that have not ended and are not being
     /// deleted.
     pub fn live(&self) -> impl Iterator<Item = &Pod> {
-        self.pods.iter().copied().filter(|pod| !pod.is_finished() && pod.deletion_deadline.is_none())
+        self.pods
+            .iter()
+            .copied()
+            .filter(|pod| !pod.is_finished() && pod.deletion_deadline.is_none())
     }
 
     /// Returns the sources from which the workload's pods read their configuration.
     pub fn config(&self) -> Option<&ConfigSources> {
-        self.controller.map(|controller| &controller.config).or_else(|| self.pods.first().map(|pod| &pod.config))
+        self.controller
+            .map(|controller| &controller.config)
+            .or_else(|| self.pods.first().map(|pod| &pod.config))
     }
 
     pub fn ready(&self) -> u32 {
@@ -41,7 +46,10 @@ impl Group<'_> {
     }
 
     pub fn desired(&self) -> u32 {
-        self.controller.map_or_else(|| self.live().count() as u32, |controller| controller.desired)
+        self.controller.map_or_else(
+            || self.live().count() as u32,
+            |controller| controller.desired,
+        )
     }
 }
 
@@ -49,7 +57,11 @@ impl Inventory {
     /// Returns all workloads, sorted by name.
     #[must_use]
     pub fn workloads(&self) -> Vec<Workload> {
-        let status = |(workload, group): (Subject, Group<'_>)| Workload { workload, desired: group.desired(), ready: group.ready() };
+        let status = |(workload, group): (Subject, Group<'_>)| Workload {
+            workload,
+            desired: group.desired(),
+            ready: group.ready(),
+        };
         self.groups().into_iter().map(status).collect()
     }
 
@@ -66,17 +78,28 @@ impl Inventory {
         let mut groups: BTreeMap<Subject, Group<'_>> = BTreeMap::new();
         for (kind, controllers) in self.controllers() {
             for (key, controller) in controllers {
-                groups.entry(Subject::new(kind.as_str(), key)).or_default().controller = Some(controller);
+                groups
+                    .entry(Subject::new(kind.as_str(), key))
+                    .or_default()
+                    .controller = Some(controller);
             }
         }
         for key in self.cron_jobs.keys() {
-            groups.entry(Subject::new(Kind::CronJob.as_str(), key)).or_default();
+            groups
+                .entry(Subject::new(Kind::CronJob.as_str(), key))
+                .or_default();
         }
         for (key, _) in self.jobs.iter().filter(|(_, job)| job.owner.is_none()) {
-            groups.entry(Subject::new(Kind::Job.as_str(), key)).or_default();
+            groups
+                .entry(Subject::new(Kind::Job.as_str(), key))
+                .or_default();
         }
         for ((namespace, _), pod) in &self.pods {
-            groups.entry(self.workload_of(namespace, pod)).or_default().pods.push(pod);
+            groups
+                .entry(self.workload_of(namespace, pod))
+                .or_default()
+                .pods
+                .push(pod);
         }
         groups
     }
@@ -84,21 +107,32 @@ impl Inventory {
     /// Returns the workload that a pod belongs to: the controller above its ReplicaSet or Job, else
     /// its own controller, else the pod itself.
     pub(crate) fn workload_of(&self, namespace: &str, pod: &Pod) -> Subject {
-        let named = |kind: &str, name: &str| Subject { namespace: namespace.to_owned(), kind: kind.to_owned(), name: name.to_owned() };
+        let named = |kind: &str, name: &str| Subject {
+            namespace: namespace.to_owned(),
+            kind: kind.to_owned(),
+            name: name.to_owned(),
+        };
         // Static pods are owned by their node.
-        let Some(owner) = pod.owner.as_ref().filter(|owner| owner.kind != Kind::Node.as_str()) else {
+        let Some(owner) = pod
+            .owner
+            .as_ref()
+            .filter(|owner| owner.kind != Kind::Node.as_str())
+        else {
             return named(Kind::Pod.as_str(), &pod.name);
         };
         let key = (namespace.to_owned(), owner.name.clone());
         let above = match Kind::of(&owner.kind) {
             // The name of a Deployment's ReplicaSet is the Deployment's name and a hash.
             Some(Kind::ReplicaSet) if !self.has_read(Kind::ReplicaSet) => {
-                return owner
-                    .name
-                    .rsplit_once('-')
-                    .map_or_else(|| named(&owner.kind, &owner.name), |(name, _)| named(Kind::Deployment.as_str(), name));
+                return owner.name.rsplit_once('-').map_or_else(
+                    || named(&owner.kind, &owner.name),
+                    |(name, _)| named(Kind::Deployment.as_str(), name),
+                );
             }
-            Some(Kind::ReplicaSet) => self.replica_sets.get(&key).and_then(|set| set.owner.as_ref()),
+            Some(Kind::ReplicaSet) => self
+                .replica_sets
+                .get(&key)
+                .and_then(|set| set.owner.as_ref()),
             Some(Kind::Job) => self.jobs.get(&key).and_then(|job| job.owner.as_ref()),
             _ => None,
         };

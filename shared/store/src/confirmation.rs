@@ -23,7 +23,11 @@ pub struct Confirmation {
 impl Confirmation {
     #[must_use]
     pub fn of(document: &TeamDocument) -> Self {
-        Self { id: document.id.clone(), added_at: document.added_at, supports: document.supports.clone() }
+        Self {
+            id: document.id.clone(),
+            added_at: document.added_at,
+            supports: document.supports.clone(),
+        }
     }
 
     /// Returns what the person signs.

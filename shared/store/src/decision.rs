@@ -1,4 +1,5 @@
-//! The records that the store keeps, and their conversion from ledger entries and incidents on the bus.
+//! The records that the store keeps, and their conversion from ledger entries and incidents on the
+//! bus.
 
 use crate::port::Retention;
 use crate::redacted::redacted;
@@ -51,12 +52,16 @@ pub struct Decision {
 }
 
 impl Decision {
-    /// Converts a ledger entry. Omits the contents of changed objects, which are large and may hold secrets. Returns `None` if redaction
-    /// fails or the history is empty; the ledger has no entries with an empty history.
+    /// Converts a ledger entry. Omits the contents of changed objects, which are large and may hold
+    /// secrets. Returns `None` if redaction fails or the history is empty; the ledger has no
+    /// entries with an empty history.
     fn of(entry: &LedgerEntry) -> Option<Self> {
         let (made_at, _) = *entry.history.first()?;
         let (moved_at, _) = *entry.history.last()?;
-        let seen_at = entry.by_others.as_ref().map_or(moved_at, |evidence| evidence.at);
+        let seen_at = entry
+            .by_others
+            .as_ref()
+            .map_or(moved_at, |evidence| evidence.at);
         redacted(&Self {
             id: entry.id.clone(),
             made_at,
@@ -77,7 +82,8 @@ impl Decision {
     }
 }
 
-/// Records that the store writes in one transaction. The constructors remove secrets from the records.
+/// Records that the store writes in one transaction. The constructors remove secrets from the
+/// records.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Batch {
     pub(crate) decisions: Vec<Decision>,
@@ -88,20 +94,29 @@ impl Batch {
     /// Creates a batch from ledger entries.
     #[must_use]
     pub fn from_entries(entries: &[LedgerEntry]) -> Self {
-        Self { decisions: convert_all(entries, Decision::of), incidents: Vec::new() }
+        Self {
+            decisions: convert_all(entries, Decision::of),
+            incidents: Vec::new(),
+        }
     }
 
     /// Creates a batch from incidents on the bus.
     #[must_use]
     pub fn from_incidents(records: &[IncidentRecord]) -> Self {
-        Self { decisions: Vec::new(), incidents: convert_all(records, redacted) }
+        Self {
+            decisions: Vec::new(),
+            incidents: convert_all(records, redacted),
+        }
     }
 
-    /// Removes records that are past their retention. The ledger and the bus deliver such records again after each start.
+    /// Removes records that are past their retention. The ledger and the bus deliver such records
+    /// again after each start.
     #[must_use]
     pub fn within(mut self, retention: &Retention, now: Timestamp) -> Self {
-        self.decisions.retain(|decision| now.since_ms(decision.made_at) < retention.decisions_ms);
-        self.incidents.retain(|record| now.since_ms(record.incident.updated_at) < retention.incidents_ms);
+        self.decisions
+            .retain(|decision| now.since_ms(decision.made_at) < retention.decisions_ms);
+        self.incidents
+            .retain(|record| now.since_ms(record.incident.updated_at) < retention.incidents_ms);
         self
     }
 
@@ -116,7 +131,10 @@ fn convert_all<T, U>(records: &[T], take: impl Fn(&T) -> Option<U>) -> Vec<U> {
     let lost = records.len() - taken.len();
     if lost > 0 {
         metrics::counter!("picket_store_unreadable_records_total").increment(lost as u64);
-        tracing::error!(lost, "dropped records that cannot be deserialized after redaction");
+        tracing::error!(
+            lost,
+            "dropped records that cannot be deserialized after redaction"
+        );
     }
     taken
 }

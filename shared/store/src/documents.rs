@@ -1,4 +1,5 @@
-//! The runbooks of the team: their passages with embeddings, and the search over them. The statements are the same for both databases.
+//! The runbooks of the team: their passages with embeddings, and the search over them. The
+//! statements are the same for both databases.
 
 use crate::sql::{Cell, Statement, read};
 use picket_core::action::RemediationKind;
@@ -27,7 +28,8 @@ const PUT_DOCUMENT: &str = "
     INSERT INTO documents (id, added_at, body) VALUES ($1, $2, $3)
     ON CONFLICT (id) DO UPDATE SET added_at = excluded.added_at, body = excluded.body";
 const PUT_PASSAGE: &str = "INSERT INTO passages (document, number, body) VALUES ($1, $2, $3)";
-const PUT_EMBEDDING: &str = "INSERT INTO embeddings (document, number, dimension, embedding) VALUES ($1, $2, $3, $4)";
+const PUT_EMBEDDING: &str =
+    "INSERT INTO embeddings (document, number, dimension, embedding) VALUES ($1, $2, $3, $4)";
 const PUT_WORD: &str = "INSERT INTO document_words (word, document, count) VALUES ($1, $2, $3)";
 const REMOVE: [&str; 4] = [
     "DELETE FROM documents WHERE id = $1",
@@ -37,7 +39,8 @@ const REMOVE: [&str; 4] = [
 ];
 const DOCUMENTS: &str = "SELECT body FROM documents WHERE id > $1 ORDER BY id LIMIT $2";
 const DOCUMENT: &str = "SELECT body FROM documents WHERE id = $1";
-const WITH_WORD: &str = "SELECT document, count FROM document_words WHERE word = $1 ORDER BY document LIMIT 2000";
+const WITH_WORD: &str =
+    "SELECT document, count FROM document_words WHERE word = $1 ORDER BY document LIMIT 2000";
 const PASSAGES: &str = "
     SELECT p.number, p.body, COALESCE(e.embedding, '') FROM passages p
     LEFT JOIN embeddings e ON e.document = p.document AND e.number = p.number
@@ -49,11 +52,17 @@ const EMBEDDINGS: &str = "
 /// Statements on a database, for the parts of the store that are the same on both.
 pub trait SqlBackend: Send + Sync {
     /// Returns the rows of a query.
-    fn rows(&self, statement: Statement) -> impl Future<Output = PortResult<Vec<Vec<Cell>>>> + Send;
+    fn rows(&self, statement: Statement)
+    -> impl Future<Output = PortResult<Vec<Vec<Cell>>>> + Send;
     /// Runs statements in one transaction.
     fn run(&self, statements: Vec<Statement>) -> impl Future<Output = PortResult<()>> + Send;
-    /// Returns the passages whose embeddings are most similar, best first. `None` if the database can't compare embeddings.
-    fn nearest(&self, _: &ShortVector, _: usize) -> impl Future<Output = PortResult<Option<Vec<PassageKey>>>> + Send {
+    /// Returns the passages whose embeddings are most similar, best first. `None` if the database
+    /// can't compare embeddings.
+    fn nearest(
+        &self,
+        _: &ShortVector,
+        _: usize,
+    ) -> impl Future<Output = PortResult<Option<Vec<PassageKey>>>> + Send {
         async { Ok(None) }
     }
 }
@@ -66,7 +75,8 @@ pub type PassageKey = (String, i64);
 pub struct TeamDocument {
     pub id: DocumentId,
     pub title: String,
-    /// The file that it was read from. For a file in a git repository, it begins with the repository's address.
+    /// The file that it was read from. For a file in a git repository, it begins with the
+    /// repository's address.
     pub source: String,
     pub added_at: Timestamp,
     /// The remedies that it supports, by cause, as read from its text.
@@ -77,14 +87,29 @@ pub struct TeamDocument {
     pub passages: u32,
 }
 
-/// Returns the remedies of all passages by cause. Causes without a remedy are left out, because there is nothing to confirm.
+/// Returns the remedies of all passages by cause. Causes without a remedy are left out, because
+/// there is nothing to confirm.
 #[must_use]
 pub fn supports(passages: &[TeamPassage]) -> Vec<(Cause, Vec<RemediationKind>)> {
     let of = |cause: Cause| {
-        let found = |kind: &RemediationKind| passages.iter().any(|p| p.cause == Some(cause) && p.remedies.contains(kind));
-        (cause, RemediationKind::ALL.into_iter().filter(found).collect::<Vec<_>>())
+        let found = |kind: &RemediationKind| {
+            passages
+                .iter()
+                .any(|p| p.cause == Some(cause) && p.remedies.contains(kind))
+        };
+        (
+            cause,
+            RemediationKind::ALL
+                .into_iter()
+                .filter(found)
+                .collect::<Vec<_>>(),
+        )
     };
-    Cause::ALL.into_iter().map(of).filter(|(_, remedies)| !remedies.is_empty()).collect()
+    Cause::ALL
+        .into_iter()
+        .map(of)
+        .filter(|(_, remedies)| !remedies.is_empty())
+        .collect()
 }
 
 fn text(value: impl Into<String>) -> Cell {
@@ -98,40 +123,77 @@ fn body(value: &impl Serialize) -> Cell {
 /// Returns the words that a text is found by. Only their stems are kept, which halves the index.
 fn words(text: &str) -> BTreeMap<String, i64> {
     let mut words = BTreeMap::new();
-    for word in terms(text).into_iter().filter_map(|term| term.strip_prefix('~').map(str::to_owned)) {
+    for word in terms(text)
+        .into_iter()
+        .filter_map(|term| term.strip_prefix('~').map(str::to_owned))
+    {
         *words.entry(word).or_insert(0) += 1;
     }
     words
 }
 
 fn remove(id: &DocumentId) -> impl Iterator<Item = Statement> {
-    REMOVE.into_iter().map(move |sql| Statement { sql, cells: vec![text(id.as_str())] })
+    REMOVE.into_iter().map(move |sql| Statement {
+        sql,
+        cells: vec![text(id.as_str())],
+    })
 }
 
-pub async fn put(store: &impl SqlBackend, document: &TeamDocument, passages: &[TeamPassage]) -> PortResult<()> {
+pub async fn put(
+    store: &impl SqlBackend,
+    document: &TeamDocument,
+    passages: &[TeamPassage],
+) -> PortResult<()> {
     let id = || text(document.id.as_str());
     let mut statements: Vec<_> = remove(&document.id).collect();
-    statements.push(Statement { sql: PUT_DOCUMENT, cells: vec![id(), Cell::Number(document.added_at.0), body(document)] });
+    statements.push(Statement {
+        sql: PUT_DOCUMENT,
+        cells: vec![id(), Cell::Number(document.added_at.0), body(document)],
+    });
     let mut all = document.title.clone();
     for (passage, number) in passages.iter().zip(0..) {
         all.extend([" ", &passage.heading, " ", &passage.text]);
-        let without = TeamPassage { embedding: None, ..passage.clone() };
-        statements.push(Statement { sql: PUT_PASSAGE, cells: vec![id(), Cell::Number(number), body(&without)] });
+        let without = TeamPassage {
+            embedding: None,
+            ..passage.clone()
+        };
+        statements.push(Statement {
+            sql: PUT_PASSAGE,
+            cells: vec![id(), Cell::Number(number), body(&without)],
+        });
         statements.extend(passage.embedding.as_ref().map(|embedding| {
             let dimension = Cell::Number(embedding.dimension() as i64);
-            Statement { sql: PUT_EMBEDDING, cells: vec![id(), Cell::Number(number), dimension, text(embedding.to_string())] }
+            Statement {
+                sql: PUT_EMBEDDING,
+                cells: vec![
+                    id(),
+                    Cell::Number(number),
+                    dimension,
+                    text(embedding.to_string()),
+                ],
+            }
         }));
     }
-    statements.extend(
-        words(&all).into_iter().map(|(word, count)| Statement { sql: PUT_WORD, cells: vec![text(word), id(), Cell::Number(count)] }),
-    );
+    statements.extend(words(&all).into_iter().map(|(word, count)| Statement {
+        sql: PUT_WORD,
+        cells: vec![text(word), id(), Cell::Number(count)],
+    }));
     store.run(statements).await
 }
 
 /// Replaces the record of a document and leaves its passages.
 pub async fn update(store: &impl SqlBackend, document: &TeamDocument) -> PortResult<()> {
-    let cells = vec![text(document.id.as_str()), Cell::Number(document.added_at.0), body(document)];
-    store.run(vec![Statement { sql: PUT_DOCUMENT, cells }]).await
+    let cells = vec![
+        text(document.id.as_str()),
+        Cell::Number(document.added_at.0),
+        body(document),
+    ];
+    store
+        .run(vec![Statement {
+            sql: PUT_DOCUMENT,
+            cells,
+        }])
+        .await
 }
 
 pub async fn delete(store: &impl SqlBackend, id: &DocumentId) -> PortResult<bool> {
@@ -140,19 +202,46 @@ pub async fn delete(store: &impl SqlBackend, id: &DocumentId) -> PortResult<bool
     Ok(was_there)
 }
 
-pub async fn list(store: &impl SqlBackend, after: &DocumentId, max: u32) -> PortResult<Vec<TeamDocument>> {
+pub async fn list(
+    store: &impl SqlBackend,
+    after: &DocumentId,
+    max: u32,
+) -> PortResult<Vec<TeamDocument>> {
     let cells = vec![text(after.as_str()), Cell::Number(max.into())];
-    let rows = store.rows(Statement { sql: DOCUMENTS, cells }).await?;
-    rows.into_iter().map(|row| read(&Row(row).text(0)?)).collect()
+    let rows = store
+        .rows(Statement {
+            sql: DOCUMENTS,
+            cells,
+        })
+        .await?;
+    rows.into_iter()
+        .map(|row| read(&Row(row).text(0)?))
+        .collect()
 }
 
-pub async fn document(store: &impl SqlBackend, id: &DocumentId) -> PortResult<Option<TeamDocument>> {
-    let rows = store.rows(Statement { sql: DOCUMENT, cells: vec![text(id.as_str())] }).await?;
-    rows.into_iter().next().map(|row| read(&Row(row).text(0)?)).transpose()
+pub async fn document(
+    store: &impl SqlBackend,
+    id: &DocumentId,
+) -> PortResult<Option<TeamDocument>> {
+    let rows = store
+        .rows(Statement {
+            sql: DOCUMENT,
+            cells: vec![text(id.as_str())],
+        })
+        .await?;
+    rows.into_iter()
+        .next()
+        .map(|row| read(&Row(row).text(0)?))
+        .transpose()
 }
 
-/// Returns the passages that share rare words with a query, and those whose meaning is most similar. The caller ranks them.
-pub async fn find(store: &impl SqlBackend, query: &str, embedding: Option<&ShortVector>) -> PortResult<Vec<FoundPassage>> {
+/// Returns the passages that share rare words with a query, and those whose meaning is most
+/// similar. The caller ranks them.
+pub async fn find(
+    store: &impl SqlBackend,
+    query: &str,
+    embedding: Option<&ShortVector>,
+) -> PortResult<Vec<FoundPassage>> {
     let asked = words(query);
     let mut keys: BTreeMap<String, BTreeSet<i64>> = BTreeMap::new();
     if let Some(embedding) = embedding {
@@ -160,34 +249,65 @@ pub async fn find(store: &impl SqlBackend, query: &str, embedding: Option<&Short
             Some(nearest) => nearest,
             None => compare_all(store, embedding).await?,
         };
-        nearest.into_iter().for_each(|(document, number)| _ = keys.entry(document).or_default().insert(number));
+        nearest
+            .into_iter()
+            .for_each(|(document, number)| _ = keys.entry(document).or_default().insert(number));
     }
     let with_words = documents_with(store, &asked).await?;
     let mut found = Vec::new();
-    for id in keys.keys().cloned().chain(with_words.iter().cloned()).collect::<BTreeSet<_>>() {
-        let Some(document) = document(store, &DocumentId::from(id.as_str())).await? else { continue };
+    for id in keys
+        .keys()
+        .cloned()
+        .chain(with_words.iter().cloned())
+        .collect::<BTreeSet<_>>()
+    {
+        let Some(document) = document(store, &DocumentId::from(id.as_str())).await? else {
+            continue;
+        };
         let by_meaning = keys.get(&id);
         let passages = passages(store, &id).await?;
-        let by_words = if with_words.contains(&id) { with_most_words(&passages, &asked) } else { BTreeSet::new() };
+        let by_words = if with_words.contains(&id) {
+            with_most_words(&passages, &asked)
+        } else {
+            BTreeSet::new()
+        };
         for (number, mut passage, embedding) in passages {
-            if !by_words.contains(&number) && !by_meaning.is_some_and(|numbers| numbers.contains(&number)) {
+            if !by_words.contains(&number)
+                && !by_meaning.is_some_and(|numbers| numbers.contains(&number))
+            {
                 continue;
             }
-            passage.embedding = if embedding.is_empty() { None } else { Some(vector(&embedding)?) };
+            passage.embedding = if embedding.is_empty() {
+                None
+            } else {
+                Some(vector(&embedding)?)
+            };
             if document.confirmed_by.is_none() {
                 (passage.cause, passage.remedies) = (None, Vec::new());
             }
-            found.push(FoundPassage { document: document.id.clone(), title: document.title.clone(), passage });
+            found.push(FoundPassage {
+                document: document.id.clone(),
+                title: document.title.clone(),
+                passage,
+            });
         }
     }
     Ok(found)
 }
 
 /// Returns the documents that share the rarest words with a query.
-async fn documents_with(store: &impl SqlBackend, asked: &BTreeMap<String, i64>) -> PortResult<BTreeSet<String>> {
+async fn documents_with(
+    store: &impl SqlBackend,
+    asked: &BTreeMap<String, i64>,
+) -> PortResult<BTreeSet<String>> {
     let mut scores: BTreeMap<String, f64> = BTreeMap::new();
     for word in asked.keys().take(QUERY_WORDS_MAX) {
-        let rows = store.rows(Statement { sql: WITH_WORD, cells: vec![text(word.as_str())] }).await?;
+        let rows = store
+            .rows(Statement {
+                sql: WITH_WORD,
+                cells: vec![text(word.as_str())],
+            })
+            .await?;
         if rows.len() >= DOCUMENT_FREQUENCY_MAX {
             continue;
         }
@@ -200,12 +320,25 @@ async fn documents_with(store: &impl SqlBackend, asked: &BTreeMap<String, i64>) 
     }
     let mut best: Vec<_> = scores.into_iter().collect();
     best.sort_by(|a, b| b.1.total_cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
-    Ok(best.into_iter().take(RESULTS_MAX).map(|(id, _)| id).collect())
+    Ok(best
+        .into_iter()
+        .take(RESULTS_MAX)
+        .map(|(id, _)| id)
+        .collect())
 }
 
-/// Returns the number, the text and the embedding of each passage. Embeddings stay text, because only few of them are needed.
-async fn passages(store: &impl SqlBackend, id: &str) -> PortResult<Vec<(i64, TeamPassage, String)>> {
-    let rows = store.rows(Statement { sql: PASSAGES, cells: vec![text(id)] }).await?;
+/// Returns the number, the text and the embedding of each passage. Embeddings stay text, because
+/// only few of them are needed.
+async fn passages(
+    store: &impl SqlBackend,
+    id: &str,
+) -> PortResult<Vec<(i64, TeamPassage, String)>> {
+    let rows = store
+        .rows(Statement {
+            sql: PASSAGES,
+            cells: vec![text(id)],
+        })
+        .await?;
     let passage = |row| {
         let row = Row(row);
         Ok((row.number(0)?, read(&row.text(1)?)?, row.text(2)?))
@@ -213,11 +346,25 @@ async fn passages(store: &impl SqlBackend, id: &str) -> PortResult<Vec<(i64, Tea
     rows.into_iter().map(passage).collect()
 }
 
-fn with_most_words(passages: &[(i64, TeamPassage, String)], asked: &BTreeMap<String, i64>) -> BTreeSet<i64> {
-    let shared = |passage: &TeamPassage| words(&passage.indexed("")).keys().filter(|word| asked.contains_key(*word)).count();
-    let mut best: Vec<_> = passages.iter().map(|(number, passage, _)| (shared(passage), *number)).collect();
+fn with_most_words(
+    passages: &[(i64, TeamPassage, String)],
+    asked: &BTreeMap<String, i64>,
+) -> BTreeSet<i64> {
+    let shared = |passage: &TeamPassage| {
+        words(&passage.indexed(""))
+            .keys()
+            .filter(|word| asked.contains_key(*word))
+            .count()
+    };
+    let mut best: Vec<_> = passages
+        .iter()
+        .map(|(number, passage, _)| (shared(passage), *number))
+        .collect();
     best.sort_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(&b.1)));
-    best.into_iter().take(PER_DOCUMENT_MAX).map(|(_, number)| number).collect()
+    best.into_iter()
+        .take(PER_DOCUMENT_MAX)
+        .map(|(_, number)| number)
+        .collect()
 }
 
 /// Compares an embedding with all others, a part at a time.
@@ -225,8 +372,17 @@ async fn compare_all(store: &impl SqlBackend, asked: &ShortVector) -> PortResult
     let mut best: Vec<(f64, PassageKey)> = Vec::new();
     let mut after = (String::new(), -1);
     loop {
-        let cells = vec![text(after.0.as_str()), Cell::Number(after.1), Cell::Number(asked.dimension() as i64)];
-        let rows = store.rows(Statement { sql: EMBEDDINGS, cells }).await?;
+        let cells = vec![
+            text(after.0.as_str()),
+            Cell::Number(after.1),
+            Cell::Number(asked.dimension() as i64),
+        ];
+        let rows = store
+            .rows(Statement {
+                sql: EMBEDDINGS,
+                cells,
+            })
+            .await?;
         let is_last = rows.len() < COMPARE_BATCH_SIZE;
         for row in rows {
             let row = Row(row);
@@ -242,7 +398,10 @@ async fn compare_all(store: &impl SqlBackend, asked: &ShortVector) -> PortResult
 }
 
 fn damaged(why: String) -> PortError {
-    PortError::Damaged { what: "a document of the store".to_owned(), why }
+    PortError::Damaged {
+        what: "a document of the store".to_owned(),
+        why,
+    }
 }
 
 fn vector(text: &str) -> PortResult<ShortVector> {
@@ -255,14 +414,18 @@ impl Row {
     fn text(&self, column: usize) -> PortResult<String> {
         match self.0.get(column) {
             Some(Cell::Text(text)) => Ok(text.clone()),
-            other => Err(damaged(format!("column {column} contains {other:?}; expected text"))),
+            other => Err(damaged(format!(
+                "column {column} contains {other:?}; expected text"
+            ))),
         }
     }
 
     fn number(&self, column: usize) -> PortResult<i64> {
         match self.0.get(column) {
             Some(Cell::Number(number)) => Ok(*number),
-            other => Err(damaged(format!("column {column} contains {other:?}; expected a number"))),
+            other => Err(damaged(format!(
+                "column {column} contains {other:?}; expected a number"
+            ))),
         }
     }
 }

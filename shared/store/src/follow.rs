@@ -6,7 +6,8 @@ use crate::port::Store;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, Coordinator, PortResult};
 
-/// Maximum number of ended entries to read when the ledger no longer has all changes since the last step. The ledger keeps fewer entries.
+/// Maximum number of ended entries to read when the ledger no longer has all changes since the last
+/// step. The ledger keeps fewer entries.
 const ENDED_MAX: usize = 10_000;
 /// Maximum number of pages of changes per step. The limit leaves time for queries and other work.
 const PAGES_MAX: usize = 16;
@@ -14,14 +15,16 @@ const PAGES_MAX: usize = 16;
 const ENTRIES_PER_BATCH: usize = 100;
 /// Maximum number of incidents per batch.
 const INCIDENTS_PER_BATCH: usize = 50;
-/// Maximum size of an incident record. The follower ignores larger records, because no incident is that large.
+/// Maximum size of an incident record. The follower ignores larger records, because no incident is
+/// that large.
 const RECORD_BYTES_MAX: usize = 1 << 20;
-/// Number of steps after which the follower reads the bus from the beginning again. A bus that was set up anew restarts its revision
-/// numbers, so the follower would otherwise miss the first messages.
+/// Number of steps after which the follower reads the bus from the beginning again. A bus that was
+/// set up anew restarts its revision numbers, so the follower would otherwise miss the first
+/// messages.
 const STEPS_PER_RESCAN: u32 = 600;
 
-/// The read positions in the ledger and on the bus. After a start, the follower reads both from the beginning, so it misses no record that
-/// they still hold.
+/// The read positions in the ledger and on the bus. After a start, the follower reads both from the
+/// beginning, so it misses no record that they still hold.
 #[derive(Debug, Default)]
 pub struct Follower {
     ledger: u64,
@@ -30,26 +33,41 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Reads the new records once. A position advances only after the owner has accepted the records.
+    /// Reads the new records once. A position advances only after the owner has accepted the
+    /// records.
     ///
     /// # Errors
-    /// Returns an error if the ledger or the bus does not answer, if the owner does not accept a batch, or if the store does not accept
-    /// the batches in the journal. Call the function again after an error.
-    pub async fn step<S: Store>(&mut self, ledger: &impl Coordinator, bus: &impl Bus, owner: &StoreOwner<S>) -> PortResult<()> {
-        // An error here does not end the step, because the owner accepts records without its database.
+    /// Returns an error if the ledger or the bus does not answer, if the owner does not accept a
+    /// batch, or if the store does not accept the batches in the journal. Call the function again
+    /// after an error.
+    pub async fn step<S: Store>(
+        &mut self,
+        ledger: &impl Coordinator,
+        bus: &impl Bus,
+        owner: &StoreOwner<S>,
+    ) -> PortResult<()> {
+        // An error here does not end the step, because the owner accepts records without its
+        // database.
         let caught_up = owner.catch_up().await;
         let followed = self.follow_ledger(ledger, owner).await;
         self.follow_bus(bus, owner).await?;
         followed.and(caught_up)
     }
 
-    async fn follow_ledger<S: Store>(&mut self, ledger: &impl Coordinator, owner: &StoreOwner<S>) -> PortResult<()> {
+    async fn follow_ledger<S: Store>(
+        &mut self,
+        ledger: &impl Coordinator,
+        owner: &StoreOwner<S>,
+    ) -> PortResult<()> {
         for _ in 0..PAGES_MAX {
             let page = ledger.watch(self.ledger, 0).await?;
             let entries = if page.compacted {
                 ledger.entries(ENDED_MAX).await?
             } else {
-                page.changes.into_iter().map(|change| change.entry).collect()
+                page.changes
+                    .into_iter()
+                    .map(|change| change.entry)
+                    .collect()
             };
             if entries.is_empty() && page.revision == self.ledger {
                 break;
@@ -62,17 +80,31 @@ impl Follower {
         Ok(())
     }
 
-    async fn follow_bus<S: Store>(&mut self, bus: &impl Bus, owner: &StoreOwner<S>) -> PortResult<()> {
+    async fn follow_bus<S: Store>(
+        &mut self,
+        bus: &impl Bus,
+        owner: &StoreOwner<S>,
+    ) -> PortResult<()> {
         self.steps += 1;
         if self.steps >= STEPS_PER_RESCAN {
             (self.steps, self.incidents) = (0, 0);
         }
-        let messages = bus.latest(IncidentRecord::TOPIC_PREFIX, self.incidents).await?;
+        let messages = bus
+            .latest(IncidentRecord::TOPIC_PREFIX, self.incidents)
+            .await?;
         for chunk in messages.chunks(INCIDENTS_PER_BATCH) {
-            let readable = chunk.iter().filter(|message| message.value.len() <= RECORD_BYTES_MAX);
-            let records: Vec<IncidentRecord> = readable.filter_map(|message| serde_json::from_slice(&message.value).ok()).collect();
+            let readable = chunk
+                .iter()
+                .filter(|message| message.value.len() <= RECORD_BYTES_MAX);
+            let records: Vec<IncidentRecord> = readable
+                .filter_map(|message| serde_json::from_slice(&message.value).ok())
+                .collect();
             owner.write(Batch::from_incidents(&records)).await?;
-            self.incidents = chunk.iter().map(|message| message.revision).max().unwrap_or(self.incidents);
+            self.incidents = chunk
+                .iter()
+                .map(|message| message.revision)
+                .max()
+                .unwrap_or(self.incidents);
         }
         Ok(())
     }

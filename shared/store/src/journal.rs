@@ -25,27 +25,35 @@ struct OpenFile {
 }
 
 impl Journal {
-    /// Creates a journal at `path`. The file is created at first use, and never exceeds `bytes_max` bytes.
+    /// Creates a journal at `path`. The file is created at first use, and never exceeds `bytes_max`
+    /// bytes.
     #[must_use]
     pub fn new(path: impl Into<PathBuf>, bytes_max: u64) -> Self {
-        Self { path: path.into(), bytes_max, open: None }
+        Self {
+            path: path.into(),
+            bytes_max,
+            open: None,
+        }
     }
 
     pub const fn bytes_max(&self) -> u64 {
         self.bytes_max
     }
 
-    /// Returns the size of the batches that are not yet in the database, in bytes. Returns 0 before the file is first opened.
+    /// Returns the size of the batches that are not yet in the database, in bytes. Returns 0 before
+    /// the file is first opened.
     #[must_use]
     pub fn pending_bytes(&self) -> u64 {
-        self.open.as_ref().map_or(0, |open| open.written - open.consumed)
+        self.open
+            .as_ref()
+            .map_or(0, |open| open.written - open.consumed)
     }
 
     /// Appends a batch. `Ok` means that the batch is durable.
     ///
     /// # Errors
-    /// Returns `Full` if the journal has no room left, and `Unavailable` if the write fails. In both cases the journal does not contain the
-    /// batch.
+    /// Returns `Full` if the journal has no room left, and `Unavailable` if the write fails. In
+    /// both cases the journal does not contain the batch.
     pub fn append(&mut self, batch: &Batch) -> PortResult<()> {
         let what = self.what();
         let mut line = serde_json::to_vec(batch).expect("records are plain data");
@@ -53,23 +61,33 @@ impl Journal {
         let bytes_max = self.bytes_max;
         let open = self.ensure_open()?;
         if open.written + line.len() as u64 > bytes_max {
-            return Err(PortError::Full { what, retry_after_ms: 5_000 });
+            return Err(PortError::Full {
+                what,
+                retry_after_ms: 5_000,
+            });
         }
-        let added =
-            open.file.seek(SeekFrom::Start(open.written)).and_then(|_| open.file.write_all(&line)).and_then(|()| open.file.sync_data());
+        let added = open
+            .file
+            .seek(SeekFrom::Start(open.written))
+            .and_then(|_| open.file.write_all(&line))
+            .and_then(|()| open.file.sync_data());
         if let Err(error) = added {
-            // Removes the incomplete line, so that the next batch starts on a new line. If this fails too, reopening the file removes it.
+            // Removes the incomplete line, so that the next batch starts on a new line. If this
+            // fails too, reopening the file removes it.
             if open.file.set_len(open.written).is_err() {
                 self.open = None;
             }
-            return Err(PortError::Unavailable { what, why: error.to_string() });
+            return Err(PortError::Unavailable {
+                what,
+                why: error.to_string(),
+            });
         }
         open.written += line.len() as u64;
         Ok(())
     }
 
-    /// Returns the oldest waiting batch and its size in bytes. Pass the size to [`Self::consume`] after the database has stored the batch.
-    /// Moves damaged lines to a file beside the journal.
+    /// Returns the oldest waiting batch and its size in bytes. Pass the size to [`Self::consume`]
+    /// after the database has stored the batch. Moves damaged lines to a file beside the journal.
     ///
     /// # Errors
     /// Returns `Unavailable` if a file cannot be read or written.
@@ -81,23 +99,36 @@ impl Journal {
                 return Ok(None);
             }
             let mut line = Vec::new();
-            let read = open.file.seek(SeekFrom::Start(open.consumed)).and_then(|_| BufReader::new(&open.file).read_until(b'\n', &mut line));
-            read.map_err(|error| PortError::Unavailable { what: what.clone(), why: error.to_string() })?;
+            let read = open
+                .file
+                .seek(SeekFrom::Start(open.consumed))
+                .and_then(|_| BufReader::new(&open.file).read_until(b'\n', &mut line));
+            read.map_err(|error| PortError::Unavailable {
+                what: what.clone(),
+                why: error.to_string(),
+            })?;
             match serde_json::from_slice(&line) {
                 Ok(batch) => return Ok(Some((batch, line.len() as u64))),
                 Err(error) => {
                     let aside = self.path.with_extension("damaged");
                     tracing::error!(%error, to = %aside.display(), "a line of the store's journal is damaged and was moved");
-                    let moved = OpenOptions::new().create(true).append(true).open(aside).and_then(|mut file| file.write_all(&line));
-                    moved.map_err(|error| PortError::Unavailable { what, why: error.to_string() })?;
+                    let moved = OpenOptions::new()
+                        .create(true)
+                        .append(true)
+                        .open(aside)
+                        .and_then(|mut file| file.write_all(&line));
+                    moved.map_err(|error| PortError::Unavailable {
+                        what,
+                        why: error.to_string(),
+                    })?;
                     self.consume(line.len() as u64)?;
                 }
             }
         }
     }
 
-    /// Removes the oldest batch, whose size is `bytes`. After a crash, the journal returns some batches again. Writing them again does not
-    /// change the store.
+    /// Removes the oldest batch, whose size is `bytes`. After a crash, the journal returns some
+    /// batches again. Writing them again does not change the store.
     ///
     /// # Errors
     /// Returns `Unavailable` if the file cannot be changed.
@@ -106,7 +137,12 @@ impl Journal {
         let open = self.ensure_open()?;
         open.consumed += bytes;
         if open.consumed == open.written {
-            open.file.set_len(0).map_err(|error| PortError::Unavailable { what, why: error.to_string() })?;
+            open.file
+                .set_len(0)
+                .map_err(|error| PortError::Unavailable {
+                    what,
+                    why: error.to_string(),
+                })?;
             (open.written, open.consumed) = (0, 0);
         }
         Ok(())
@@ -119,26 +155,40 @@ impl Journal {
     fn ensure_open(&mut self) -> PortResult<&mut OpenFile> {
         let open = match self.open.take() {
             Some(open) => open,
-            None => self.open_file().map_err(|error| PortError::Unavailable { what: self.what(), why: error.to_string() })?,
+            None => self.open_file().map_err(|error| PortError::Unavailable {
+                what: self.what(),
+                why: error.to_string(),
+            })?,
         };
         Ok(self.open.insert(open))
     }
 
     fn open_file(&self) -> std::io::Result<OpenFile> {
         make_folder(&self.path)?;
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&self.path)?;
-        file.try_lock().map_err(|_| std::io::Error::new(ErrorKind::ResourceBusy, "another process uses it"))?;
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(&self.path)?;
+        file.try_lock()
+            .map_err(|_| std::io::Error::new(ErrorKind::ResourceBusy, "another process uses it"))?;
         let mut reader = BufReader::new(&file);
         let (mut written, mut line) = (0, Vec::new());
         while reader.read_until(b'\n', &mut line)? > 0 {
-            // Skips an incomplete line. The process died while it wrote the line, so the batch was never accepted.
+            // Skips an incomplete line. The process died while it wrote the line, so the batch was
+            // never accepted.
             if line.last() == Some(&b'\n') {
                 written += line.len() as u64;
             }
             line.clear();
         }
         file.set_len(written)?;
-        Ok(OpenFile { file, written, consumed: 0 })
+        Ok(OpenFile {
+            file,
+            written,
+            consumed: 0,
+        })
     }
 }
 
@@ -155,7 +205,12 @@ mod tests {
         journal.append(&decisions(0..2)).unwrap();
         journal.append(&decisions(2..3)).unwrap();
         drop(journal);
-        OpenOptions::new().append(true).open(&path).unwrap().write_all(b"{\"decisions\":[").unwrap();
+        OpenOptions::new()
+            .append(true)
+            .open(&path)
+            .unwrap()
+            .write_all(b"{\"decisions\":[")
+            .unwrap();
 
         let mut journal = Journal::new(&path, 1 << 20);
         let (first, bytes) = journal.first().unwrap().unwrap();
@@ -167,7 +222,14 @@ mod tests {
             assert_eq!(batch, expected);
             journal.consume(bytes).unwrap();
         }
-        assert_eq!((journal.first().unwrap(), journal.pending_bytes(), std::fs::metadata(&path).unwrap().len()), (None, 0, 0));
+        assert_eq!(
+            (
+                journal.first().unwrap(),
+                journal.pending_bytes(),
+                std::fs::metadata(&path).unwrap().len()
+            ),
+            (None, 0, 0)
+        );
     }
 
     #[test]
@@ -176,7 +238,10 @@ mod tests {
         let size = serde_json::to_vec(&decisions(0..1)).unwrap().len() as u64 + 1;
         let mut journal = Journal::new(folder.path().join("journal"), size + 10);
         journal.append(&decisions(0..1)).unwrap();
-        assert!(matches!(journal.append(&decisions(1..2)), Err(PortError::Full { .. })));
+        assert!(matches!(
+            journal.append(&decisions(1..2)),
+            Err(PortError::Full { .. })
+        ));
         assert_eq!(journal.first().unwrap().unwrap().0, decisions(0..1));
     }
 
@@ -188,7 +253,10 @@ mod tests {
         let mut journal = Journal::new(&path, 1 << 20);
         journal.append(&decisions(0..1)).unwrap();
         assert_eq!(journal.first().unwrap().unwrap().0, decisions(0..1));
-        assert_eq!(std::fs::read_to_string(folder.path().join("journal.damaged")).unwrap(), "rubbish\n");
+        assert_eq!(
+            std::fs::read_to_string(folder.path().join("journal.damaged")).unwrap(),
+            "rubbish\n"
+        );
     }
 
     #[test]
@@ -197,6 +265,12 @@ mod tests {
         let mut first = Journal::new(folder.path().join("journal"), 1 << 20);
         first.append(&decisions(0..1)).unwrap();
         let mut second = Journal::new(folder.path().join("journal"), 1 << 20);
-        assert!(second.append(&decisions(1..2)).unwrap_err().to_string().contains("another process uses it"));
+        assert!(
+            second
+                .append(&decisions(1..2))
+                .unwrap_err()
+                .to_string()
+                .contains("another process uses it")
+        );
     }
 }

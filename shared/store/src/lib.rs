@@ -1,7 +1,9 @@
-//! Long-term storage for decisions, incidents and the team's runbooks. The store keeps records longer than the ledger and the bus do.
+//! Long-term storage for decisions, incidents and the team's runbooks. The store keeps records
+//! longer than the ledger and the bus do.
 //!
-//! The port [`Store`] has two implementations: SQLite and PostgreSQL. One process owns the store. It reads the ledger and the bus
-//! ([`Follower`]), writes the records ([`StoreOwner`]) and answers queries from other processes.
+//! The port [`Store`] has two implementations: SQLite and PostgreSQL. One process owns the store.
+//! It reads the ledger and the bus ([`Follower`]), writes the records ([`StoreOwner`]) and answers
+//! queries from other processes.
 //!
 //! The store serves as evidence only. No component reads it to decide whether an action is allowed.
 
@@ -31,7 +33,10 @@ pub use journal::Journal;
 pub use location::{AnyStore, StoreLocation};
 pub use migrations::NEWEST;
 pub use owner::{OwnerStatus, StoreOwner};
-pub use port::{DecisionQuery, IncidentQuery, Pruned, Retention, Store, StoreStatus, StoredDecision, TableStatus};
+pub use port::{
+    DecisionQuery, IncidentQuery, Pruned, Retention, Store, StoreStatus, StoredDecision,
+    TableStatus,
+};
 pub use postgres::{PostgresSettings, PostgresStore};
 pub use question::{Answer, Question, SUBJECT};
 pub use shadow::{ActualOutcome, AgentSummary, Reason, ShadowedAct, csv, summary, utc};

@@ -2,7 +2,9 @@
 
 use crate::decision::Batch;
 use crate::documents::{PassageKey, SqlBackend};
-use crate::port::{DecisionQuery, IncidentQuery, Pruned, Retention, Store, StoreStatus, StoredDecision};
+use crate::port::{
+    DecisionQuery, IncidentQuery, Pruned, Retention, Store, StoreStatus, StoredDecision,
+};
 use crate::postgres::{PostgresSettings, PostgresStore};
 use crate::sql::{Cell, Statement};
 use crate::sqlite::SqliteStore;
@@ -37,7 +39,8 @@ pub enum AnyStore {
 }
 
 impl AnyStore {
-    /// Creates the store for a location. `clock` returns the time that the store records for each migration.
+    /// Creates the store for a location. `clock` returns the time that the store records for each
+    /// migration.
     #[must_use]
     pub fn at(place: StoreLocation, clock: Clock) -> Self {
         match place {
@@ -62,7 +65,11 @@ impl SqlBackend for AnyStore {
         }
     }
 
-    async fn nearest(&self, embedding: &ShortVector, max: usize) -> PortResult<Option<Vec<PassageKey>>> {
+    async fn nearest(
+        &self,
+        embedding: &ShortVector,
+        max: usize,
+    ) -> PortResult<Option<Vec<PassageKey>>> {
         match self {
             Self::Sqlite(store) => store.nearest(embedding, max).await,
             Self::Postgres(store) => store.nearest(embedding, max).await,

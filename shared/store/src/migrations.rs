@@ -1,19 +1,22 @@
 //! The schema migrations. SQLite and PostgreSQL run the same statements.
 
-/// The statements that upgrade the schema from the previous version (`up`) and that revert the upgrade (`down`).
+/// The statements that upgrade the schema from the previous version (`up`) and that revert the
+/// upgrade (`down`).
 struct Migration {
     name: &'static str,
     up: &'static str,
     down: &'static str,
 }
 
-/// The migrations in order. The first one creates version 1. Never change a released migration. Each kind of record has its own tables, so
-/// a new kind adds tables and does not change the others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
+/// The migrations in order. The first one creates version 1. Never change a released migration.
+/// Each kind of record has its own tables, so a new kind adds tables and does not change the
+/// others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
 const ALL: [Migration; 2] = [DECISIONS_AND_INCIDENTS, DOCUMENTS];
 
 const DECISIONS_AND_INCIDENTS: Migration = Migration {
     name: "decisions and incidents",
-    // Ids are not unique over time: a new group of coordinators restarts its counter, and a workload can have the same problem twice.
+    // Ids are not unique over time: a new group of coordinators restarts its counter, and a
+    // workload can have the same problem twice.
     up: "
         CREATE TABLE decisions (
             id TEXT NOT NULL, made_at BIGINT NOT NULL, changed_at BIGINT NOT NULL, state TEXT NOT NULL, agent TEXT NOT NULL,
@@ -50,30 +53,57 @@ const DOCUMENTS: Migration = Migration {
             word TEXT NOT NULL, document TEXT NOT NULL, count BIGINT NOT NULL, PRIMARY KEY (word, document)
         );
         CREATE INDEX document_words_by_document ON document_words (document);",
-    down: "DROP TABLE documents; DROP TABLE passages; DROP TABLE embeddings; DROP TABLE document_words;",
+    down: "DROP TABLE documents; DROP TABLE passages; DROP TABLE embeddings; DROP TABLE \
+           document_words;",
 };
 
 /// The schema version that this program requires.
 pub const NEWEST: i64 = ALL.len() as i64;
 
 /// Creates the table of applied migrations.
-pub const VERSIONS: &str = "CREATE TABLE IF NOT EXISTS versions (version BIGINT PRIMARY KEY, name TEXT NOT NULL, at BIGINT NOT NULL);";
+pub const VERSIONS: &str = "CREATE TABLE IF NOT EXISTS versions (version BIGINT PRIMARY KEY, name \
+                            TEXT NOT NULL, at BIGINT NOT NULL);";
 
-/// Returns the statements that migrate the schema from one version to another. They also update the table of versions.
+/// Returns the statements that migrate the schema from one version to another. They also update the
+/// table of versions.
 pub fn between(from: i64, to: i64, now_ms: i64) -> String {
     let numbered: Vec<_> = ALL.iter().zip(1_i64..).collect();
     if from <= to {
-        let steps = numbered.iter().filter(|(_, version)| (from + 1..=to).contains(version));
-        return steps.map(|(m, version)| format!("{}\nINSERT INTO versions VALUES ({version}, '{}', {now_ms});\n", m.up, m.name)).collect();
+        let steps = numbered
+            .iter()
+            .filter(|(_, version)| (from + 1..=to).contains(version));
+        return steps
+            .map(|(m, version)| {
+                format!(
+                    "{}\nINSERT INTO versions VALUES ({version}, '{}', {now_ms});\n",
+                    m.up, m.name
+                )
+            })
+            .collect();
     }
-    let steps = numbered.iter().rev().filter(|(_, version)| (to + 1..=from).contains(version));
-    steps.map(|(m, version)| format!("{}\nDELETE FROM versions WHERE version = {version};\n", m.down)).collect()
+    let steps = numbered
+        .iter()
+        .rev()
+        .filter(|(_, version)| (to + 1..=from).contains(version));
+    steps
+        .map(|(m, version)| {
+            format!(
+                "{}\nDELETE FROM versions WHERE version = {version};\n",
+                m.down
+            )
+        })
+        .collect()
 }
 
-/// Returns the reason why a database at version `current` cannot be migrated to version `wanted`, or `None` if it can.
+/// Returns the reason why a database at version `current` cannot be migrated to version `wanted`,
+/// or `None` if it can.
 pub fn refusal_reason(current: i64, wanted: i64) -> Option<String> {
     if current > NEWEST {
-        return Some(format!("its schema has version {current}, and this Picket knows versions up to {NEWEST}: use a newer Picket"));
+        return Some(format!(
+            "its schema has version {current}, and this Picket knows versions up to {NEWEST}: use \
+             a newer Picket"
+        ));
     }
-    (!(0..=NEWEST).contains(&wanted)).then(|| format!("there is no version {wanted} of the schema; the newest is {NEWEST}"))
+    (!(0..=NEWEST).contains(&wanted))
+        .then(|| format!("there is no version {wanted} of the schema; the newest is {NEWEST}"))
 }

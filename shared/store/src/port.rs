@@ -15,27 +15,45 @@ use std::future::Future;
 
 /// Stores records. An implementation connects at first use, and reconnects after an error.
 pub trait Store: SqlBackend + Sized {
-    /// Writes a batch. `Ok` MUST mean that the whole batch is durable. After an error, no record of the batch is visible. Writing the same
-    /// batch again changes nothing, and an older state of a record never replaces a newer one.
+    /// Writes a batch. `Ok` MUST mean that the whole batch is durable. After an error, no record of
+    /// the batch is visible. Writing the same batch again changes nothing, and an older state of a
+    /// record never replaces a newer one.
     fn write(&self, batch: &Batch) -> impl Future<Output = PortResult<()>> + Send;
     /// Returns decisions, newest first.
-    fn decisions(&self, query: &DecisionQuery) -> impl Future<Output = PortResult<Vec<StoredDecision>>> + Send;
+    fn decisions(
+        &self,
+        query: &DecisionQuery,
+    ) -> impl Future<Output = PortResult<Vec<StoredDecision>>> + Send;
     /// Returns incidents in the order in which they were opened, newest first.
-    fn incidents(&self, query: &IncidentQuery) -> impl Future<Output = PortResult<Vec<IncidentRecord>>> + Send;
+    fn incidents(
+        &self,
+        query: &IncidentQuery,
+    ) -> impl Future<Output = PortResult<Vec<IncidentRecord>>> + Send;
     /// Removes records that are older than `retention` allows.
-    fn prune(&self, retention: &Retention, now: Timestamp) -> impl Future<Output = PortResult<Pruned>> + Send;
+    fn prune(
+        &self,
+        retention: &Retention,
+        now: Timestamp,
+    ) -> impl Future<Output = PortResult<Pruned>> + Send;
     /// Returns the schema version, the size and the number of records.
     fn status(&self) -> impl Future<Output = PortResult<StoreStatus>> + Send;
-    /// Migrates the schema to `version` and returns the previous version. A downgrade drops the tables that the older version does not
-    /// have.
+    /// Migrates the schema to `version` and returns the previous version. A downgrade drops the
+    /// tables that the older version does not have.
     fn migrate(&self, version: i64) -> impl Future<Output = PortResult<i64>> + Send;
 
     /// Writes a document of the team with its passages, in place of an earlier version.
-    fn put_document(&self, document: &TeamDocument, passages: &[TeamPassage]) -> impl Future<Output = PortResult<()>> + Send {
+    fn put_document(
+        &self,
+        document: &TeamDocument,
+        passages: &[TeamPassage],
+    ) -> impl Future<Output = PortResult<()>> + Send {
         documents::put(self, document, passages)
     }
     /// Replaces the record of a document and leaves its passages.
-    fn update_document(&self, document: &TeamDocument) -> impl Future<Output = PortResult<()>> + Send {
+    fn update_document(
+        &self,
+        document: &TeamDocument,
+    ) -> impl Future<Output = PortResult<()>> + Send {
         documents::update(self, document)
     }
     /// Removes a document. Returns false if it was not there.
@@ -43,16 +61,27 @@ pub trait Store: SqlBackend + Sized {
         documents::delete(self, id)
     }
     /// Returns a document without its passages.
-    fn document(&self, id: &DocumentId) -> impl Future<Output = PortResult<Option<TeamDocument>>> + Send {
+    fn document(
+        &self,
+        id: &DocumentId,
+    ) -> impl Future<Output = PortResult<Option<TeamDocument>>> + Send {
         documents::document(self, id)
     }
     /// Returns the documents after `after`, in the order of their ids.
-    fn documents(&self, after: &DocumentId, max: u32) -> impl Future<Output = PortResult<Vec<TeamDocument>>> + Send {
+    fn documents(
+        &self,
+        after: &DocumentId,
+        max: u32,
+    ) -> impl Future<Output = PortResult<Vec<TeamDocument>>> + Send {
         documents::list(self, after, max)
     }
-    /// Returns passages that may answer a query, by their words and by their meaning. Passages of unconfirmed documents come without cause
-    /// and remedies.
-    fn find_passages(&self, query: &str, embedding: Option<&ShortVector>) -> impl Future<Output = PortResult<Vec<FoundPassage>>> + Send {
+    /// Returns passages that may answer a query, by their words and by their meaning. Passages of
+    /// unconfirmed documents come without cause and remedies.
+    fn find_passages(
+        &self,
+        query: &str,
+        embedding: Option<&ShortVector>,
+    ) -> impl Future<Output = PortResult<Vec<FoundPassage>>> + Send {
         documents::find(self, query, embedding)
     }
 }
@@ -87,7 +116,8 @@ pub struct StoredDecision {
     pub decision: Decision,
     /// The diagnosis that led to the decision. `None` if the store never received the diagnosis.
     pub diagnosis: Option<Diagnosis>,
-    /// Status of the incident and time of its last change. `None` if the store does not have the incident.
+    /// Status of the incident and time of its last change. `None` if the store does not have the
+    /// incident.
     pub incident: Option<(IncidentStatus, Timestamp)>,
 }
 
@@ -118,7 +148,8 @@ pub struct StoreStatus {
     /// The team's documents.
     #[serde(default)]
     pub documents: TableStatus,
-    /// True if the database compares embeddings with an index. Otherwise the owner of the store compares all of them.
+    /// True if the database compares embeddings with an index. Otherwise the owner of the store
+    /// compares all of them.
     #[serde(default)]
     pub pgvector: bool,
 }

@@ -1,4 +1,5 @@
-//! Queries from other processes to the owner of the store, and its answers. The bus carries both as JSON.
+//! Queries from other processes to the owner of the store, and its answers. The bus carries both as
+//! JSON.
 
 use crate::confirmation::Confirmation;
 use crate::documents::TeamDocument;
@@ -14,17 +15,18 @@ use serde::{Deserialize, Serialize};
 /// The bus subject on which the owner receives queries.
 pub const SUBJECT: &str = "picket.store";
 
-/// Maximum size of an answer in bytes of JSON, unless a single record is larger. The limit can exceed the 1 MiB that the bus accepts per
-/// message, because the bus compresses the answer.
+/// Maximum size of an answer in bytes of JSON, unless a single record is larger. The limit can
+/// exceed the 1 MiB that the bus accepts per message, because the bus compresses the answer.
 const ANSWER_BYTES_MAX: usize = 2 << 20;
 
-/// A query for the owner of the store. `since_ms` is relative to the current time of the owner's clock, because the clock of a demo differs
-/// from the users' clocks.
+/// A query for the owner of the store. `since_ms` is relative to the current time of the owner's
+/// clock, because the clock of a demo differs from the users' clocks.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub enum Question {
     Status,
-    /// Removes records that are past the configured retention. A query over the bus cannot remove more.
+    /// Removes records that are past the configured retention. A query over the bus cannot remove
+    /// more.
     Prune,
     /// Lists the actions that agents in Observe would have taken.
     ShadowedActs {
@@ -37,7 +39,8 @@ pub enum Question {
         id: Option<IncidentId>,
         after: Option<(Timestamp, IncidentId)>,
     },
-    /// Adds a document of the team, or replaces it. `document.added_at` and `document.confirmed_by` are ignored.
+    /// Adds a document of the team, or replaces it. `document.added_at` and `document.confirmed_by`
+    /// are ignored.
     PutDocument {
         document: TeamDocument,
         passages: Vec<TeamPassage>,
@@ -62,7 +65,8 @@ pub enum Question {
     },
 }
 
-/// An answer of the owner. `next` is the value of `after` for the next page, and `None` on the last page.
+/// An answer of the owner. `next` is the value of `after` for the next page, and `None` on the last
+/// page.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "snake_case")]
 pub enum Answer {
@@ -99,14 +103,24 @@ pub enum Answer {
     },
 }
 
-/// Limits the records to those that fit into one answer, but keeps at least one. Returns the key of the last record if there may be more.
-pub fn page<T: Serialize, P>(mut records: Vec<T>, asked: u32, place: impl Fn(&T) -> P) -> (Vec<T>, Option<P>) {
+/// Limits the records to those that fit into one answer, but keeps at least one. Returns the key of
+/// the last record if there may be more.
+pub fn page<T: Serialize, P>(
+    mut records: Vec<T>,
+    asked: u32,
+    place: impl Fn(&T) -> P,
+) -> (Vec<T>, Option<P>) {
     let mut bytes = 0;
     let fits = |record: &T| {
         bytes += serde_json::to_vec(record).map_or(0, |text| text.len());
         bytes <= ANSWER_BYTES_MAX
     };
-    let fitting = records.iter().map(fits).take_while(|fits| *fits).count().max(1);
+    let fitting = records
+        .iter()
+        .map(fits)
+        .take_while(|fits| *fits)
+        .count()
+        .max(1);
     let is_full = records.len() >= asked as usize || fitting < records.len();
     records.truncate(fitting);
     let next = records.last().filter(|_| is_full).map(place);
@@ -121,9 +135,15 @@ mod tests {
     fn page_respects_size_limit() {
         let small = vec!["a".to_owned(), "b".to_owned()];
         assert_eq!(page(small.clone(), 3, String::clone), (small.clone(), None));
-        assert_eq!(page(small.clone(), 2, String::clone), (small, Some("b".to_owned())));
+        assert_eq!(
+            page(small.clone(), 2, String::clone),
+            (small, Some("b".to_owned()))
+        );
         let large = vec!["x".repeat(ANSWER_BYTES_MAX), "y".to_owned()];
-        assert_eq!(page(large.clone(), 9, String::len), (large[..1].to_vec(), Some(ANSWER_BYTES_MAX)));
+        assert_eq!(
+            page(large.clone(), 9, String::len),
+            (large[..1].to_vec(), Some(ANSWER_BYTES_MAX))
+        );
         assert_eq!(page(Vec::<String>::new(), 9, String::len), (vec![], None));
     }
 }

@@ -5,8 +5,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// Keys whose values are names or come from a closed list. Redaction would damage some of them: the number in an entry's id looks like a
-/// telephone number. All other texts are redacted, including those of fields that are added later.
+/// Keys whose values are names or come from a closed list. Redaction would damage some of them: the
+/// number in an entry's id looks like a telephone number. All other texts are redacted, including
+/// those of fields that are added later.
 const NAMES: &[&str] = &[
     "id",
     "incident",
@@ -45,8 +46,8 @@ const NAMES: &[&str] = &[
     "outcome",
 ];
 
-/// Returns the record without secrets. Returns `None` if the redacted record cannot be deserialized; a test ensures that this does not
-/// happen for any kind of record.
+/// Returns the record without secrets. Returns `None` if the redacted record cannot be
+/// deserialized; a test ensures that this does not happen for any kind of record.
 pub fn redacted<T: Serialize + DeserializeOwned>(record: &T) -> Option<T> {
     let mut value = serde_json::to_value(record).ok()?;
     redact_texts(&mut value);
@@ -62,7 +63,10 @@ fn redact_texts(value: &mut Value) {
             }
         }
         Value::Array(items) => items.iter_mut().for_each(redact_texts),
-        Value::Object(fields) => fields.iter_mut().filter(|(key, value)| !is_name(key, value)).for_each(|(_, value)| redact_texts(value)),
+        Value::Object(fields) => fields
+            .iter_mut()
+            .filter(|(key, value)| !is_name(key, value))
+            .for_each(|(_, value)| redact_texts(value)),
         _ => {}
     }
 }

@@ -28,7 +28,8 @@ pub struct ShadowedAct {
     /// `None` if the saving is unknown.
     pub monthly_saving_usd: Option<f64>,
     pub incident: IncidentId,
-    /// The evidence of the diagnosis that led to the action. `None` if the store never received the diagnosis.
+    /// The evidence of the diagnosis that led to the action. `None` if the store never received the
+    /// diagnosis.
     pub evidence: Option<Vec<Reason>>,
     pub instead: ActualOutcome,
 }
@@ -65,9 +66,18 @@ const NOT_KNOWN: &str = "not known";
 impl fmt::Display for ActualOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::ChangedByPeople { what, agrees: true } => write!(f, "people did the same: {what}"),
-            Self::ChangedByPeople { what, agrees: false } => write!(f, "people did something else: {what}"),
-            Self::Ended { after_s } => write!(f, "it ended after {}, reason unknown", format_duration(*after_s)),
+            Self::ChangedByPeople { what, agrees: true } => {
+                write!(f, "people did the same: {what}")
+            }
+            Self::ChangedByPeople {
+                what,
+                agrees: false,
+            } => write!(f, "people did something else: {what}"),
+            Self::Ended { after_s } => write!(
+                f,
+                "it ended after {}, reason unknown",
+                format_duration(*after_s)
+            ),
             Self::StillOpen => f.write_str("still open"),
             Self::Nothing => f.write_str(NOT_KNOWN),
         }
@@ -86,10 +96,19 @@ fn format_duration(s: i64) -> String {
 impl ShadowedAct {
     #[must_use]
     pub fn of(stored: StoredDecision) -> Self {
-        let StoredDecision { decision, diagnosis, incident } = stored;
+        let StoredDecision {
+            decision,
+            diagnosis,
+            incident,
+        } = stored;
         let instead = match (&decision.by_others, incident) {
-            (Some(evidence), _) => ActualOutcome::ChangedByPeople { what: evidence.what.clone(), agrees: evidence.agrees },
-            (None, Some((IncidentStatus::Resolved, at))) => ActualOutcome::Ended { after_s: at.since_ms(decision.made_at).max(0) / 1000 },
+            (Some(evidence), _) => ActualOutcome::ChangedByPeople {
+                what: evidence.what.clone(),
+                agrees: evidence.agrees,
+            },
+            (None, Some((IncidentStatus::Resolved, at))) => ActualOutcome::Ended {
+                after_s: at.since_ms(decision.made_at).max(0) / 1000,
+            },
             (None, Some((IncidentStatus::Open, _))) => ActualOutcome::StillOpen,
             (None, None) => ActualOutcome::Nothing,
         };
@@ -106,7 +125,15 @@ impl ShadowedAct {
             confidence: proposal.confidence,
             monthly_saving_usd: proposal.monthly_saving_usd,
             incident: decision.incident,
-            evidence: diagnosis.map(|d| d.evidence.into_iter().map(|e| Reason { text: e.text, weight: e.weight }).collect()),
+            evidence: diagnosis.map(|d| {
+                d.evidence
+                    .into_iter()
+                    .map(|e| Reason {
+                        text: e.text,
+                        weight: e.weight,
+                    })
+                    .collect()
+            }),
             instead,
         }
     }
@@ -143,7 +170,8 @@ pub fn summary(acts: &[ShadowedAct]) -> BTreeMap<AgentKind, AgentSummary> {
 /// Returns the actions as CSV (RFC 4180), with a header.
 #[must_use]
 pub fn csv(acts: &[ShadowedAct]) -> String {
-    let header = "id,time,agent,workload,action,cause,why,severity,confidence,monthly_saving_usd,incident,instead\r\n".to_owned();
+    let header = "id,time,agent,workload,action,cause,why,severity,confidence,monthly_saving_usd,incident,instead\r\n"
+        .to_owned();
     acts.iter().fold(header, |text, act| {
         let cells = [
             act.id.to_string(),
@@ -155,7 +183,8 @@ pub fn csv(acts: &[ShadowedAct]) -> String {
             act.why.clone(),
             act.severity.to_string(),
             act.confidence.to_string(),
-            act.monthly_saving_usd.map_or_else(|| NOT_KNOWN.to_owned(), |usd| usd.to_string()),
+            act.monthly_saving_usd
+                .map_or_else(|| NOT_KNOWN.to_owned(), |usd| usd.to_string()),
             act.incident.to_string(),
             act.instead.to_string(),
         ];
@@ -164,13 +193,20 @@ pub fn csv(acts: &[ShadowedAct]) -> String {
 }
 
 fn quoted(cell: &str) -> String {
-    if cell.contains([',', '"', '\r', '\n']) { format!("\"{}\"", cell.replace('"', "\"\"")) } else { cell.to_owned() }
+    if cell.contains([',', '"', '\r', '\n']) {
+        format!("\"{}\"", cell.replace('"', "\"\""))
+    } else {
+        cell.to_owned()
+    }
 }
 
 /// Formats a time in UTC, for example `2026-01-05 08:59:07Z`.
 #[must_use]
 pub fn utc(at: Timestamp) -> String {
-    jiff::Timestamp::from_millisecond(at.0).map_or_else(|_| at.to_string(), |time| time.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
+    jiff::Timestamp::from_millisecond(at.0).map_or_else(
+        |_| at.to_string(),
+        |time| time.strftime("%Y-%m-%d %H:%M:%SZ").to_string(),
+    )
 }
 
 #[cfg(test)]
@@ -183,20 +219,49 @@ mod tests {
     fn reports_unobserved_outcome_as_unknown() {
         let act = |stored| ShadowedAct::of(stored);
         let alone = act(stored(1));
-        assert_eq!((alone.instead.to_string().as_str(), &alone.evidence), ("not known", &None));
+        assert_eq!(
+            (alone.instead.to_string().as_str(), &alone.evidence),
+            ("not known", &None)
+        );
         let made_at = alone.at;
-        let ended = StoredDecision { incident: Some((IncidentStatus::Resolved, made_at.plus_ms(720_000))), ..stored(1) };
-        assert_eq!(act(ended).instead.to_string(), "it ended after 12 min, reason unknown");
+        let ended = StoredDecision {
+            incident: Some((IncidentStatus::Resolved, made_at.plus_ms(720_000))),
+            ..stored(1)
+        };
+        assert_eq!(
+            act(ended).instead.to_string(),
+            "it ended after 12 min, reason unknown"
+        );
         let mut helped = stored(1);
-        helped.decision.by_others =
-            Some(ForeignEvidence { agrees: true, what: "rolled it back".into(), by: "kubectl".into(), at: made_at });
+        helped.decision.by_others = Some(ForeignEvidence {
+            agrees: true,
+            what: "rolled it back".into(),
+            by: "kubectl".into(),
+            at: made_at,
+        });
         let acts = [act(stored(1)), act(helped)];
         let counted = summary(&acts)[&acts[0].agent];
-        assert_eq!(counted, AgentSummary { acts: 2, same: 1, other: 0, not_known: 1 });
+        assert_eq!(
+            counted,
+            AgentSummary {
+                acts: 2,
+                same: 1,
+                other: 0,
+                not_known: 1
+            }
+        );
         let lines: Vec<_> = csv(&acts).lines().map(str::to_owned).collect();
         assert_eq!(lines.len(), 3);
-        assert!(lines[1].ends_with(",not known") && lines[2].ends_with(",people did the same: rolled it back"), "{lines:?}");
-        assert!(lines[1].contains(",not known,inc-"), "an unknown saving must not appear as 0: {}", lines[1]);
+        assert!(
+            lines[1].ends_with(",not known")
+                && lines[2].ends_with(",people did the same: rolled it back"),
+            "{lines:?}"
+        );
+        assert!(
+            lines[1].contains(",not known,inc-"),
+            "an unknown saving must not appear as 0: {}",
+            lines[1]
+        );
     }
 
     #[test]

@@ -16,15 +16,17 @@ pub enum Cell {
     Number(i64),
 }
 
-/// A statement with its parameters. SQLite numbers parameters in the order of their first appearance, so `$1` must appear first.
+/// A statement with its parameters. SQLite numbers parameters in the order of their first
+/// appearance, so `$1` must appear first.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Statement {
     pub sql: &'static str,
     pub cells: Vec<Cell>,
 }
 
-/// The `WHERE` clause prevents an older state from replacing a newer one. It also avoids disk writes that change nothing: after each start,
-/// the follower reads the ledger and the bus from the beginning.
+/// The `WHERE` clause prevents an older state from replacing a newer one. It also avoids disk
+/// writes that change nothing: after each start, the follower reads the ledger and the bus from the
+/// beginning.
 const PUT_DECISION: &str = "
     INSERT INTO decisions (id, made_at, changed_at, state, agent, incident, service, body) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)
     ON CONFLICT (id, made_at) DO UPDATE SET changed_at = excluded.changed_at, state = excluded.state, body = excluded.body
@@ -34,12 +36,14 @@ const PUT_INCIDENT: &str = "
     ON CONFLICT (id, opened_at) DO UPDATE
         SET updated_at = excluded.updated_at, status = excluded.status, service = excluded.service, body = excluded.body
     WHERE excluded.updated_at >= incidents.updated_at AND excluded.body <> incidents.body";
-/// Keeps only the first diagnosis that names the decision, because that one led to it. Later diagnoses were made after the decision.
+/// Keeps only the first diagnosis that names the decision, because that one led to it. Later
+/// diagnoses were made after the decision.
 const PUT_INPUTS: &str = "
     INSERT INTO decision_inputs (decision, incident, seen_at, body) VALUES ($1, $2, $3, $4) ON CONFLICT (decision, incident) DO NOTHING";
 
-/// The inner query applies the limit, so that PostgreSQL looks up incidents only for the rows of one page. If several incidents have the
-/// same id, the query selects the last one before the decision. The tolerance of one hour allows for senders whose clocks are ahead.
+/// The inner query applies the limit, so that PostgreSQL looks up incidents only for the rows of
+/// one page. If several incidents have the same id, the query selects the last one before the
+/// decision. The tolerance of one hour allows for senders whose clocks are ahead.
 pub const DECISIONS: &str = "
     SELECT d.body,
         (SELECT i.body FROM decision_inputs i WHERE i.decision = d.id AND i.incident = d.incident),
@@ -57,15 +61,16 @@ pub const INCIDENTS: &str = "
     SELECT body FROM incidents WHERE updated_at >= $1 AND (opened_at, id) < ($2, $3) AND ($4 = '' OR id = $4)
     ORDER BY opened_at DESC, id DESC LIMIT $5";
 
-/// Maximum number of rows that one `DELETE` statement removes. The limit keeps the statements short, because writes wait for them.
+/// Maximum number of rows that one `DELETE` statement removes. The limit keeps the statements
+/// short, because writes wait for them.
 pub const PRUNE_BATCH_SIZE: u64 = 5_000;
-pub const PRUNE_DECISIONS: &str =
-    "DELETE FROM decisions WHERE (id, made_at) IN (SELECT id, made_at FROM decisions WHERE made_at < $1 LIMIT 5000)";
+pub const PRUNE_DECISIONS: &str = "DELETE FROM decisions WHERE (id, made_at) IN (SELECT id, \
+                                   made_at FROM decisions WHERE made_at < $1 LIMIT 5000)";
 pub const PRUNE_INPUTS: &str = "
     DELETE FROM decision_inputs
     WHERE (decision, incident) IN (SELECT decision, incident FROM decision_inputs WHERE seen_at < $1 LIMIT 5000)";
-pub const PRUNE_INCIDENTS: &str =
-    "DELETE FROM incidents WHERE (id, opened_at) IN (SELECT id, opened_at FROM incidents WHERE updated_at < $1 LIMIT 5000)";
+pub const PRUNE_INCIDENTS: &str = "DELETE FROM incidents WHERE (id, opened_at) IN (SELECT id, \
+                                   opened_at FROM incidents WHERE updated_at < $1 LIMIT 5000)";
 
 pub const VERSION: &str = "SELECT COALESCE(MAX(version), 0) FROM versions";
 pub const CREATED: &str = "SELECT MIN(at) FROM versions";
@@ -80,7 +85,12 @@ fn text(value: impl ToString) -> Cell {
 
 /// Returns the JSON name of a unit variant.
 fn variant_name(value: &impl Serialize) -> Cell {
-    text(serde_json::to_value(value).ok().and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default())
+    text(
+        serde_json::to_value(value)
+            .ok()
+            .and_then(|value| value.as_str().map(str::to_owned))
+            .unwrap_or_default(),
+    )
 }
 
 fn body(value: &impl Serialize) -> Cell {
@@ -91,7 +101,9 @@ fn body(value: &impl Serialize) -> Cell {
 /// Returns the statements that write a batch.
 pub fn writes(batch: &Batch) -> Vec<Statement> {
     let decisions = batch.decisions.iter().map(put_decision);
-    decisions.chain(batch.incidents.iter().flat_map(put_incident)).collect()
+    decisions
+        .chain(batch.incidents.iter().flat_map(put_incident))
+        .collect()
 }
 
 fn put_decision(d: &Decision) -> Statement {
@@ -106,7 +118,10 @@ fn put_decision(d: &Decision) -> Statement {
         text(service),
         body(d),
     ];
-    Statement { sql: PUT_DECISION, cells }
+    Statement {
+        sql: PUT_DECISION,
+        cells,
+    }
 }
 
 fn put_incident(record: &IncidentRecord) -> Vec<Statement> {
@@ -120,15 +135,33 @@ fn put_incident(record: &IncidentRecord) -> Vec<Statement> {
         text(&incident.service),
         body(record),
     ];
-    let inputs = record.entry.as_ref().zip(record.diagnosis.as_ref()).map(|(entry, diagnosis)| Statement {
-        sql: PUT_INPUTS,
-        cells: vec![text(entry), text(&incident.id), Cell::Number(diagnosis.at.0), body(diagnosis)],
-    });
-    inputs.into_iter().chain([Statement { sql: PUT_INCIDENT, cells }]).collect()
+    let inputs = record
+        .entry
+        .as_ref()
+        .zip(record.diagnosis.as_ref())
+        .map(|(entry, diagnosis)| Statement {
+            sql: PUT_INPUTS,
+            cells: vec![
+                text(entry),
+                text(&incident.id),
+                Cell::Number(diagnosis.at.0),
+                body(diagnosis),
+            ],
+        });
+    inputs
+        .into_iter()
+        .chain([Statement {
+            sql: PUT_INCIDENT,
+            cells,
+        }])
+        .collect()
 }
 
 pub fn decisions(query: &DecisionQuery) -> Statement {
-    let (before, id) = query.after.as_ref().map_or((i64::MAX, ""), |(at, id)| (at.0, id.as_str()));
+    let (before, id) = query
+        .after
+        .as_ref()
+        .map_or((i64::MAX, ""), |(at, id)| (at.0, id.as_str()));
     let cells = vec![
         Cell::Number(query.since.0),
         Cell::Number(before),
@@ -137,27 +170,51 @@ pub fn decisions(query: &DecisionQuery) -> Statement {
         query.agent.as_ref().map_or_else(|| text(""), variant_name),
         Cell::Number(query.max.into()),
     ];
-    Statement { sql: DECISIONS, cells }
+    Statement {
+        sql: DECISIONS,
+        cells,
+    }
 }
 
 pub fn incidents(query: &IncidentQuery) -> Statement {
-    let (before, id) = query.after.as_ref().map_or((i64::MAX, ""), |(at, id)| (at.0, id.as_str()));
+    let (before, id) = query
+        .after
+        .as_ref()
+        .map_or((i64::MAX, ""), |(at, id)| (at.0, id.as_str()));
     let only = query.id.as_ref().map_or_else(|| text(""), text);
-    let cells = vec![Cell::Number(query.since.0), Cell::Number(before), text(id), only, Cell::Number(query.max.into())];
-    Statement { sql: INCIDENTS, cells }
+    let cells = vec![
+        Cell::Number(query.since.0),
+        Cell::Number(before),
+        text(id),
+        only,
+        Cell::Number(query.max.into()),
+    ];
+    Statement {
+        sql: INCIDENTS,
+        cells,
+    }
 }
 
-/// Returns the statement that removes old rows from each table, and the time in milliseconds before which rows are removed.
+/// Returns the statement that removes old rows from each table, and the time in milliseconds before
+/// which rows are removed.
 pub fn prunes(retention: &Retention, now: Timestamp) -> [(&'static str, i64); 3] {
     let decisions = now.plus_ms(-retention.decisions_ms).0;
-    [(PRUNE_DECISIONS, decisions), (PRUNE_INPUTS, decisions), (PRUNE_INCIDENTS, now.plus_ms(-retention.incidents_ms).0)]
+    [
+        (PRUNE_DECISIONS, decisions),
+        (PRUNE_INPUTS, decisions),
+        (PRUNE_INCIDENTS, now.plus_ms(-retention.incidents_ms).0),
+    ]
 }
 
 /// A row of [`DECISIONS`].
 pub type DecisionRow = (String, Option<String>, Option<String>, Option<i64>);
 
-pub fn stored_decision((decision, diagnosis, status, changed_at): DecisionRow) -> PortResult<StoredDecision> {
-    let status: Option<IncidentStatus> = status.map(|variant_name| read(&format!("\"{variant_name}\""))).transpose()?;
+pub fn stored_decision(
+    (decision, diagnosis, status, changed_at): DecisionRow,
+) -> PortResult<StoredDecision> {
+    let status: Option<IncidentStatus> = status
+        .map(|variant_name| read(&format!("\"{variant_name}\"")))
+        .transpose()?;
     Ok(StoredDecision {
         decision: read(&decision)?,
         diagnosis: diagnosis.as_deref().map(read).transpose()?,
@@ -167,5 +224,8 @@ pub fn stored_decision((decision, diagnosis, status, changed_at): DecisionRow) -
 
 /// Deserializes a stored record.
 pub fn read<T: DeserializeOwned>(body: &str) -> PortResult<T> {
-    serde_json::from_str(body).map_err(|error| PortError::Damaged { what: "a record of the store".to_owned(), why: error.to_string() })
+    serde_json::from_str(body).map_err(|error| PortError::Damaged {
+        what: "a record of the store".to_owned(),
+        why: error.to_string(),
+    })
 }

@@ -1,9 +1,13 @@
-//! The SQLite implementation of the store. It is the default, for a mesh whose dashboard has a disk.
+//! The SQLite implementation of the store. It is the default, for a mesh whose dashboard has a
+//! disk.
 
 use crate::decision::Batch;
 use crate::documents::SqlBackend;
 use crate::migrations::{self, NEWEST, VERSIONS};
-use crate::port::{DecisionQuery, IncidentQuery, Pruned, Retention, Store, StoreStatus, StoredDecision, TableStatus};
+use crate::port::{
+    DecisionQuery, IncidentQuery, Pruned, Retention, Store, StoreStatus, StoredDecision,
+    TableStatus,
+};
 use crate::sql::{self, Cell, Statement};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{PortError, PortResult};
@@ -21,9 +25,10 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for one call.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// With WAL, queries do not block writes. `FULL` makes a commit survive a power failure. The vacuum is incremental, because a full `VACUUM`
-/// would temporarily need the same space again.
-const SETTINGS: &str = "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;";
+/// With WAL, queries do not block writes. `FULL` makes a commit survive a power failure. The vacuum
+/// is incremental, because a full `VACUUM` would temporarily need the same space again.
+const SETTINGS: &str =
+    "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;";
 
 /// A connection that is opened at first use, and reopened after an error.
 type Slot = Arc<Mutex<Option<Connection>>>;
@@ -42,7 +47,12 @@ impl SqliteStore {
     /// Creates a store at `path`. The file is created at first use.
     #[must_use]
     pub fn new(path: impl Into<PathBuf>, clock: Clock) -> Self {
-        Self { path: Arc::new(path.into()), clock, writer: Slot::default(), reader: Slot::default() }
+        Self {
+            path: Arc::new(path.into()),
+            clock,
+            writer: Slot::default(),
+            reader: Slot::default(),
+        }
     }
 
     async fn with_connection<T: Send + 'static>(
@@ -50,7 +60,11 @@ impl SqliteStore {
         slot: &Slot,
         work: impl FnOnce(&mut Connection) -> Result<T, Failure> + Send + 'static,
     ) -> PortResult<T> {
-        let (path, clock, slot) = (Arc::clone(&self.path), Arc::clone(&self.clock), Arc::clone(slot));
+        let (path, clock, slot) = (
+            Arc::clone(&self.path),
+            Arc::clone(&self.clock),
+            Arc::clone(slot),
+        );
         let task = tokio::task::spawn_blocking(move || {
             // After a panic, at most an open transaction remains. SQLite rolls it back.
             let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
@@ -66,7 +80,9 @@ impl SqliteStore {
         match tokio::time::timeout(DEADLINE, task).await {
             Ok(Ok(result)) => result,
             Ok(Err(panic)) => Err(Failure::Port(unavailable(&self.path, &panic)).at(&self.path)),
-            Err(_) => Err(PortError::Timeout { what: format!("the store {}", self.path.display()) }),
+            Err(_) => Err(PortError::Timeout {
+                what: format!("the store {}", self.path.display()),
+            }),
         }
     }
 }
@@ -99,7 +115,10 @@ impl Failure {
 }
 
 fn unavailable(path: &Path, why: &dyn std::fmt::Display) -> PortError {
-    PortError::Unavailable { what: format!("the store {}", path.display()), why: why.to_string() }
+    PortError::Unavailable {
+        what: format!("the store {}", path.display()),
+        why: why.to_string(),
+    }
 }
 
 fn open(path: &Path, now: Timestamp) -> Result<Connection, Failure> {
@@ -114,15 +133,23 @@ fn open(path: &Path, now: Timestamp) -> Result<Connection, Failure> {
     Ok(connection)
 }
 
-/// Creates the parent folder of a file. Only Picket's user can access the folder, because the records are confidential.
+/// Creates the parent folder of a file. Only Picket's user can access the folder, because the
+/// records are confidential.
 pub fn make_folder(file: &Path) -> std::io::Result<()> {
     let folder = file.parent().filter(|folder| !folder.exists());
-    folder.map_or(Ok(()), |folder| std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder))
+    folder.map_or(Ok(()), |folder| {
+        std::fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(folder)
+    })
 }
 
 fn version(connection: &Connection) -> Option<i64> {
     // The query fails if the table of versions does not exist yet.
-    connection.query_row(sql::VERSION, [], |row| row.get(0)).ok()
+    connection
+        .query_row(sql::VERSION, [], |row| row.get(0))
+        .ok()
 }
 
 fn migrate(connection: &mut Connection, wanted: i64, now: Timestamp) -> Result<i64, Failure> {
@@ -149,7 +176,9 @@ impl ToSql for Cell {
 fn write(connection: &mut Connection, statements: &[Statement]) -> Result<(), Failure> {
     let transaction = Transaction::new(connection, TransactionBehavior::Immediate)?;
     for statement in statements {
-        transaction.prepare_cached(statement.sql)?.execute(params_from_iter(&statement.cells))?;
+        transaction
+            .prepare_cached(statement.sql)?
+            .execute(params_from_iter(&statement.cells))?;
     }
     Ok(transaction.commit()?)
 }
@@ -157,7 +186,11 @@ fn write(connection: &mut Connection, statements: &[Statement]) -> Result<(), Fa
 fn table(connection: &Connection, sql: &str) -> Result<TableStatus, Failure> {
     let (records, oldest, newest): (i64, Option<i64>, Option<i64>) =
         connection.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?)))?;
-    Ok(TableStatus { records: records.unsigned_abs(), oldest: oldest.map(Timestamp), newest: newest.map(Timestamp) })
+    Ok(TableStatus {
+        records: records.unsigned_abs(),
+        oldest: oldest.map(Timestamp),
+        newest: newest.map(Timestamp),
+    })
 }
 
 impl SqlBackend for SqliteStore {
@@ -169,14 +202,19 @@ impl SqlBackend for SqliteStore {
                 ValueRef::Integer(number) => Ok(Cell::Number(number)),
                 other => Ok(Cell::Text(other.as_str()?.to_owned())),
             };
-            let rows = statement.query_map(params_from_iter(&cells), |row| (0..columns).map(|column| cell(row, column)).collect())?;
+            let rows = statement.query_map(params_from_iter(&cells), |row| {
+                (0..columns).map(|column| cell(row, column)).collect()
+            })?;
             Ok(rows.collect::<Result<_, rusqlite::Error>>()?)
         })
         .await
     }
 
     async fn run(&self, statements: Vec<Statement>) -> PortResult<()> {
-        self.with_connection(&self.writer, move |connection| write(connection, &statements)).await
+        self.with_connection(&self.writer, move |connection| {
+            write(connection, &statements)
+        })
+        .await
     }
 }
 
@@ -189,7 +227,9 @@ impl Store for SqliteStore {
         let Statement { sql, cells } = sql::decisions(query);
         self.with_connection(&self.reader, move |connection| {
             let mut statement = connection.prepare_cached(sql)?;
-            let rows = statement.query_map(params_from_iter(&cells), |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?)))?;
+            let rows = statement.query_map(params_from_iter(&cells), |row| {
+                Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?))
+            })?;
             rows.map(|row| Ok(sql::stored_decision(row?)?)).collect()
         })
         .await
@@ -199,7 +239,8 @@ impl Store for SqliteStore {
         let Statement { sql, cells } = sql::incidents(query);
         self.with_connection(&self.reader, move |connection| {
             let mut statement = connection.prepare_cached(sql)?;
-            let rows = statement.query_map(params_from_iter(&cells), |row| row.get::<_, String>(0))?;
+            let rows =
+                statement.query_map(params_from_iter(&cells), |row| row.get::<_, String>(0))?;
             rows.map(|row| Ok(sql::read(&row?)?)).collect()
         })
         .await
@@ -209,15 +250,25 @@ impl Store for SqliteStore {
         let mut removed = [0_u64; 3];
         for ((sql, before), removed) in sql::prunes(retention, now).into_iter().zip(&mut removed) {
             loop {
-                let rows = self.with_connection(&self.writer, move |connection| Ok(connection.execute(sql, [before])? as u64)).await?;
+                let rows = self
+                    .with_connection(&self.writer, move |connection| {
+                        Ok(connection.execute(sql, [before])? as u64)
+                    })
+                    .await?;
                 *removed += rows;
                 if rows < sql::PRUNE_BATCH_SIZE {
                     break;
                 }
             }
         }
-        self.with_connection(&self.writer, |connection| Ok(connection.execute_batch("PRAGMA incremental_vacuum")?)).await?;
-        Ok(Pruned { decisions: removed[0], incidents: removed[2] })
+        self.with_connection(&self.writer, |connection| {
+            Ok(connection.execute_batch("PRAGMA incremental_vacuum")?)
+        })
+        .await?;
+        Ok(Pruned {
+            decisions: removed[0],
+            incidents: removed[2],
+        })
     }
 
     async fn status(&self) -> PortResult<StoreStatus> {
@@ -225,8 +276,11 @@ impl Store for SqliteStore {
             let number = |sql: &str| connection.query_row(sql, [], |row| row.get::<_, i64>(0));
             Ok(StoreStatus {
                 schema: number(sql::VERSION)?,
-                since: connection.query_row(sql::CREATED, [], |row| row.get::<_, Option<i64>>(0))?.map(Timestamp),
-                size_bytes: (number("PRAGMA page_count")? * number("PRAGMA page_size")?).unsigned_abs(),
+                since: connection
+                    .query_row(sql::CREATED, [], |row| row.get::<_, Option<i64>>(0))?
+                    .map(Timestamp),
+                size_bytes: (number("PRAGMA page_count")? * number("PRAGMA page_size")?)
+                    .unsigned_abs(),
                 decisions: table(connection, sql::COUNT_DECISIONS)?,
                 incidents: table(connection, sql::COUNT_INCIDENTS)?,
                 documents: table(connection, sql::COUNT_DOCUMENTS)?,
@@ -240,13 +294,17 @@ impl Store for SqliteStore {
         let (path, now) = (Arc::clone(&self.path), (self.clock)());
         // Uses a separate connection, because `open` migrates to the newest version.
         let task = tokio::task::spawn_blocking(move || {
-            let migrated = Connection::open(&*path).map_err(Failure::from).and_then(|mut connection| {
-                connection.busy_timeout(BUSY_TIMEOUT)?;
-                connection.execute_batch(SETTINGS)?;
-                migrate(&mut connection, version, now)
-            });
+            let migrated =
+                Connection::open(&*path)
+                    .map_err(Failure::from)
+                    .and_then(|mut connection| {
+                        connection.busy_timeout(BUSY_TIMEOUT)?;
+                        connection.execute_batch(SETTINGS)?;
+                        migrate(&mut connection, version, now)
+                    });
             migrated.map_err(|failure| failure.at(&path))
         });
-        task.await.unwrap_or_else(|panic| Err(unavailable(&self.path, &panic)))
+        task.await
+            .unwrap_or_else(|panic| Err(unavailable(&self.path, &panic)))
     }
 }

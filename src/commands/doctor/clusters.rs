@@ -12,7 +12,11 @@ use picket_prometheus::Prometheus;
 
 /// Runs all checks for one cluster.
 pub async fn check(cluster: &Cluster) -> Vec<Check> {
-    let mut checks = vec![reading(cluster).await, watches(cluster).await, protected(cluster).await];
+    let mut checks = vec![
+        reading(cluster).await,
+        watches(cluster).await,
+        protected(cluster).await,
+    ];
     // A cluster that is only observed has no actuator.
     if !cluster.has_kubeconfig() || !cluster.write_token_file.is_empty() {
         checks.extend([writing(cluster).await, fences(cluster).await]);
@@ -28,16 +32,27 @@ const SAMPLE_AGE_MAX_S: f64 = 120.0;
 
 async fn metrics(cluster: &Cluster) -> Check {
     let name = format!("{}: Prometheus", cluster.name);
-    match with_timeout(async { Ok(Prometheus::new(PrometheusConnection::new(cluster).await?).newest_sample_age_s().await?) }).await {
-        Ok(Some(age_s)) if age_s <= SAMPLE_AGE_MAX_S => Check::ok(name, format!("it answers; its newest sample is {age_s:.0} s old")),
+    match with_timeout(async {
+        Ok(Prometheus::new(PrometheusConnection::new(cluster).await?)
+            .newest_sample_age_s()
+            .await?)
+    })
+    .await
+    {
+        Ok(Some(age_s)) if age_s <= SAMPLE_AGE_MAX_S => Check::ok(
+            name,
+            format!("it answers; its newest sample is {age_s:.0} s old"),
+        ),
         Ok(Some(age_s)) => Check::warning(
             name,
             format!("its newest sample is {age_s:.0} s old"),
             "check Status > Targets in Prometheus; Picket reads only scraped samples",
         ),
-        Ok(None) => {
-            Check::warning(name, "reachable, but no target was scraped in the last few minutes", "check Status > Targets in Prometheus")
-        }
+        Ok(None) => Check::warning(
+            name,
+            "reachable, but no target was scraped in the last few minutes",
+            "check Status > Targets in Prometheus",
+        ),
         Err(why) => Check::failed(name, why, "check prometheus_url and prometheus_token_file"),
     }
 }
@@ -46,10 +61,15 @@ async fn metrics(cluster: &Cluster) -> Check {
 async fn protected(cluster: &Cluster) -> Check {
     let name = format!("{}: protected workloads", cluster.name);
     match with_timeout(async { Ok(wiring::reader(cluster).await?.missing_rights().await?) }).await {
-        Ok(missing) if missing.is_empty() => Check::ok(name, "the observer can tell what the cluster depends on"),
+        Ok(missing) if missing.is_empty() => {
+            Check::ok(name, "the observer can tell what the cluster depends on")
+        }
         Ok(missing) => Check::warning(
             name,
-            format!("the observer may not {}: every action needs approval", missing.join(", ")),
+            format!(
+                "the observer may not {}: every action needs approval",
+                missing.join(", ")
+            ),
             "apply deploy/kubernetes/rbac.yaml",
         ),
         Err(why) => Check::failed(name, why, "check api_url, api_ca_file and read_token_file"),
@@ -61,13 +81,20 @@ async fn watches(cluster: &Cluster) -> Check {
     let name = format!("{}: watches", cluster.name);
     // Assume that credentials for specific namespaces include the right to watch them.
     if !cluster.namespaces.is_empty() {
-        return Check::ok(name, format!("in the namespaces {}", cluster.namespaces.join(", ")));
+        return Check::ok(
+            name,
+            format!("in the namespaces {}", cluster.namespaces.join(", ")),
+        );
     }
-    match with_timeout(async { Ok(wiring::reader(cluster).await?.missing_watches().await?) }).await {
+    match with_timeout(async { Ok(wiring::reader(cluster).await?.missing_watches().await?) }).await
+    {
         Ok(missing) if missing.is_empty() => Check::ok(name, "the observer can watch for changes"),
         Ok(missing) => Check::warning(
             name,
-            format!("the observer may not {}: it lists the whole cluster at each reading", missing.join(", ")),
+            format!(
+                "the observer may not {}: it lists the whole cluster at each reading",
+                missing.join(", ")
+            ),
             "apply deploy/kubernetes/rbac.yaml",
         ),
         Err(why) => Check::failed(name, why, "check api_url, api_ca_file and read_token_file"),
@@ -76,23 +103,44 @@ async fn watches(cluster: &Cluster) -> Check {
 
 async fn reading(cluster: &Cluster) -> Check {
     let name = format!("{}: reading", cluster.name);
-    match with_timeout(async { Ok(wiring::reader(cluster).await?.read(&Default::default(), &Default::default()).await?.len()) }).await {
-        Ok(0) => Check::warning(name, "no deployments found", "check that api_url in mesh.clusters points to the right cluster"),
+    match with_timeout(async {
+        Ok(wiring::reader(cluster)
+            .await?
+            .read(&Default::default(), &Default::default())
+            .await?
+            .len())
+    })
+    .await
+    {
+        Ok(0) => Check::warning(
+            name,
+            "no deployments found",
+            "check that api_url in mesh.clusters points to the right cluster",
+        ),
         Ok(services) => Check::ok(name, format!("{services} deployments{}", place(cluster))),
-        Err(why) => Check::failed(name, why, "check api_url, api_ca_file and read_token_file, and apply deploy/kubernetes/rbac.yaml"),
+        Err(why) => Check::failed(
+            name,
+            why,
+            "check api_url, api_ca_file and read_token_file, and apply deploy/kubernetes/rbac.yaml",
+        ),
     }
 }
 
 fn place(cluster: &Cluster) -> String {
-    if cluster.has_kubeconfig() { format!(" via the kubeconfig, context {}", cluster.context) } else { format!(" at {}", cluster.api_url) }
+    if cluster.has_kubeconfig() {
+        format!(" via the kubeconfig, context {}", cluster.context)
+    } else {
+        format!(" at {}", cluster.api_url)
+    }
 }
 
 async fn writing(cluster: &Cluster) -> Check {
     let name = format!("{}: rights", cluster.name);
     match with_timeout(async { Ok(wiring::executor(cluster)?.rights().await?) }).await {
-        Ok(rights) if rights.too_many.is_empty() && rights.missing.is_empty() => {
-            Check::ok(name, "the actuator has the permissions that actions need; no excess permissions found")
-        }
+        Ok(rights) if rights.too_many.is_empty() && rights.missing.is_empty() => Check::ok(
+            name,
+            "the actuator has the permissions that actions need; no excess permissions found",
+        ),
         Ok(rights) if !rights.too_many.is_empty() => Check::failed(
             name,
             format!("the actuator may {}", rights.too_many.join(", ")),
@@ -101,19 +149,28 @@ async fn writing(cluster: &Cluster) -> Check {
         Ok(rights) => Check::warning(
             name,
             format!("the actuator may not {}", rights.missing.join(", ")),
-            "actions that need these permissions are refused before they are claimed; apply deploy/kubernetes/rbac.yaml to allow them",
+            "actions that need these permissions are refused before they are claimed; apply \
+             deploy/kubernetes/rbac.yaml to allow them",
         ),
-        Err(why) => Check::failed(name, why, "check write_token_file on the machine of this cluster's actuator"),
+        Err(why) => Check::failed(
+            name,
+            why,
+            "check write_token_file on the machine of this cluster's actuator",
+        ),
     }
 }
 
 async fn fences(cluster: &Cluster) -> Check {
     let name = format!("{}: fencing", cluster.name);
     match with_timeout(async { Ok(wiring::executor(cluster)?.enforcement().await?) }).await {
-        Ok(Enforcement::Enforced) => Check::ok(name, "the API server refuses writes without a fencing token"),
+        Ok(Enforcement::Enforced) => Check::ok(
+            name,
+            "the API server refuses writes without a fencing token",
+        ),
         Ok(Enforcement::Missing) => Check::warning(
             name,
-            "the API server accepts writes without a fencing token, so only two of the three safeguards are active",
+            "the API server accepts writes without a fencing token, so only two of the three \
+             safeguards are active",
             "apply deploy/kubernetes/admission.yaml (Kubernetes 1.30 or later)",
         ),
         Ok(Enforcement::Unknown) => Check::warning(
@@ -121,6 +178,10 @@ async fn fences(cluster: &Cluster) -> Check {
             "the actuator has access to no deployment to test fencing on",
             "grant the permissions above, or run this again after creating a deployment",
         ),
-        Err(why) => Check::failed(name, why, "check write_token_file on the machine of this cluster's actuator"),
+        Err(why) => Check::failed(
+            name,
+            why,
+            "check write_token_file on the machine of this cluster's actuator",
+        ),
     }
 }

@@ -14,28 +14,55 @@ use picket_nats::JetStreamBus;
 use picket_store::{Answer, Question};
 use std::collections::BTreeMap;
 
-/// Returns what the configuration describes. Values outside their range were already refused when the file was read.
+/// Returns what the configuration describes. Values outside their range were already refused when
+/// the file was read.
 pub fn configuration(wiring: &Wiring) -> Check {
     let mesh = &wiring.config.mesh;
-    Check::ok("configuration", format!("{} clusters, {} coordinators", mesh.clusters.len(), mesh.coordinators.len()))
+    Check::ok(
+        "configuration",
+        format!(
+            "{} clusters, {} coordinators",
+            mesh.clusters.len(),
+            mesh.coordinators.len()
+        ),
+    )
 }
 
 /// Checks whether this machine has a certificate for each configured role. A machine that runs only
 /// some of the roles needs only theirs.
 pub fn certificates(wiring: &Wiring) -> Vec<Check> {
     let agents = AgentKind::ALL.into_iter().map(Principal::Agent);
-    let clusters = wiring.cluster_names().into_iter().flat_map(|c| [Principal::Observer(c.clone()), Principal::Actuator(c)]);
-    let all: Vec<Principal> = [person(), Principal::Dashboard].into_iter().chain(agents).chain(clusters).collect();
-    let missing: Vec<String> = all.iter().filter(|principal| wiring.coordinator(principal).is_err()).map(ToString::to_string).collect();
+    let clusters = wiring
+        .cluster_names()
+        .into_iter()
+        .flat_map(|c| [Principal::Observer(c.clone()), Principal::Actuator(c)]);
+    let all: Vec<Principal> = [person(), Principal::Dashboard]
+        .into_iter()
+        .chain(agents)
+        .chain(clusters)
+        .collect();
+    let missing: Vec<String> = all
+        .iter()
+        .filter(|principal| wiring.coordinator(principal).is_err())
+        .map(ToString::to_string)
+        .collect();
     let at = wiring.pki().display();
     vec![if missing.is_empty() {
         Check::ok("certificates", format!("{} in {at}", all.len()))
     } else if missing.len() == all.len() {
-        Check::failed("certificates", format!("none in {at}"), "run `picket pki init DIR` and set mesh.pki_dir to DIR")
+        Check::failed(
+            "certificates",
+            format!("none in {at}"),
+            "run `picket pki init DIR` and set mesh.pki_dir to DIR",
+        )
     } else {
-        let advice =
-            "ignore this if these roles run on other machines; otherwise copy their certificates, or create them with `picket pki`";
-        Check::warning("certificates", format!("missing for {}", missing.join(", ")), advice)
+        let advice = "ignore this if these roles run on other machines; otherwise copy their \
+                      certificates, or create them with `picket pki`";
+        Check::warning(
+            "certificates",
+            format!("missing for {}", missing.join(", ")),
+            advice,
+        )
     }]
 }
 
@@ -45,15 +72,31 @@ pub async fn coordinators(wiring: &Wiring) -> Vec<Check> {
     let mut first_status: Option<CoordinatorStatus> = None;
     for (id, address) in &wiring.config.mesh.coordinators {
         let name = format!("coordinator {id}");
-        let asked = with_timeout(async { Ok(wiring.coordinator_at(&person(), std::slice::from_ref(address))?.status().await?) }).await;
+        let asked = with_timeout(async {
+            Ok(wiring
+                .coordinator_at(&person(), std::slice::from_ref(address))?
+                .status()
+                .await?)
+        })
+        .await;
         checks.push(match asked {
             Ok(status) => {
-                let leads = if status.leader == Some(*id) { ", leads" } else { "" };
+                let leads = if status.leader == Some(*id) {
+                    ", leads"
+                } else {
+                    ""
+                };
                 let check = Check::ok(name, format!("answers at {address}{leads}"));
                 first_status.get_or_insert(status);
                 check
             }
-            Err(why) => Check::failed(name, why, format!("is `picket coordinator --id {id}` running, and {address} reachable from here?")),
+            Err(why) => Check::failed(
+                name,
+                why,
+                format!(
+                    "is `picket coordinator --id {id}` running, and {address} reachable from here?"
+                ),
+            ),
         });
     }
     if let Some(status) = first_status {
@@ -75,11 +118,18 @@ fn state(status: &CoordinatorStatus) -> Vec<Check> {
         checks.push(Check::warning(
             format!("breaker of {cluster}"),
             format!("open: {}", breaker.why),
-            format!("find out why actions failed, then run: picket cluster reset {cluster} --why REASON"),
+            format!(
+                "find out why actions failed, then run: picket cluster reset {cluster} --why \
+                 REASON"
+            ),
         ));
     }
-    let broken: Vec<_> =
-        status.violations.iter().filter(|(_, count)| **count > 0).map(|(id, count)| format!("{} ({count})", id.as_str())).collect();
+    let broken: Vec<_> = status
+        .violations
+        .iter()
+        .filter(|(_, count)| **count > 0)
+        .map(|(id, count)| format!("{} ({count})", id.as_str()))
+        .collect();
     checks.push(if broken.is_empty() {
         Check::ok("invariants", "no violations recorded")
     } else {
@@ -95,20 +145,32 @@ fn state(status: &CoordinatorStatus) -> Vec<Check> {
 /// Checks the telemetry bus and its streams.
 pub fn bus(wiring: &Wiring, connected: &Result<JetStreamBus, String>) -> Check {
     match connected {
-        Ok(_) => Check::ok("bus", format!("{} with its streams", wiring.config.mesh.nats_url)),
-        Err(why) => Check::failed("bus", why.as_str(), "is nats-server running with JetStream (-js), and mesh.nats_url right?"),
+        Ok(_) => Check::ok(
+            "bus",
+            format!("{} with its streams", wiring.config.mesh.nats_url),
+        ),
+        Err(why) => Check::failed(
+            "bus",
+            why.as_str(),
+            "is nats-server running with JetStream (-js), and mesh.nats_url right?",
+        ),
     }
 }
 
 /// Checks the store. Without it, Picket works but cannot show past decisions and incidents.
 pub async fn store(wiring: &Wiring) -> Check {
-    let advice = "run `picket db status` for details; docs/store.md describes the effects of an outage";
+    let advice =
+        "run `picket db status` for details; docs/store.md describes the effects of an outage";
     match with_timeout(db::ask(wiring, &Question::Status)).await {
         Ok(Answer::Status { status }) => match status.trouble {
             None => Check::ok("store", status.place),
             Some(trouble) => Check::warning("store", trouble, advice),
         },
-        Ok(_) => Check::warning("store", "the dashboard runs a different release", "start the same release everywhere"),
+        Ok(_) => Check::warning(
+            "store",
+            "the dashboard runs a different release",
+            "start the same release everywhere",
+        ),
         Err(why) => Check::warning("store", why, advice),
     }
 }
@@ -117,7 +179,11 @@ pub async fn store(wiring: &Wiring) -> Check {
 pub fn knowledge() -> Check {
     match model::locate() {
         Ok(dir) => Check::ok("embedding model", dir.display().to_string()),
-        Err(error) => Check::failed("embedding model", error.to_string(), "agents need it: set PICKET_MODEL_DIR to its folder"),
+        Err(error) => Check::failed(
+            "embedding model",
+            error.to_string(),
+            "agents need it: set PICKET_MODEL_DIR to its folder",
+        ),
     }
 }
 
@@ -127,16 +193,32 @@ const SENDERS_NAMED: usize = 3;
 /// Checks whether all telemetry belongs to a workload. Returns a warning for each reason why some
 /// does not.
 pub async fn telemetry(bus: &JetStreamBus) -> Vec<Check> {
-    let Ok(senders) = with_timeout(async { Ok(unattributed::read(bus).await?) }).await else { return Vec::new() };
+    let Ok(senders) = with_timeout(async { Ok(unattributed::read(bus).await?) }).await else {
+        return Vec::new();
+    };
     let mut by_reason: BTreeMap<(&ClusterName, &str), Vec<&Sender>> = BTreeMap::new();
     for sender in &senders {
-        by_reason.entry((&sender.cluster, &sender.fix)).or_default().push(sender);
+        by_reason
+            .entry((&sender.cluster, &sender.fix))
+            .or_default()
+            .push(sender);
     }
     let warning = |((cluster, fix), senders): ((&ClusterName, &str), Vec<&Sender>)| {
         let signals: u64 = senders.iter().map(|sender| sender.signals).sum();
-        let names: Vec<&str> = senders.iter().take(SENDERS_NAMED).map(|sender| sender.sender.as_str()).collect();
-        let more = if senders.len() > SENDERS_NAMED { format!(" and {} more", senders.len() - SENDERS_NAMED) } else { String::new() };
-        let found = format!("{signals} signals belong to no workload, from {}{more}", names.join(", "));
+        let names: Vec<&str> = senders
+            .iter()
+            .take(SENDERS_NAMED)
+            .map(|sender| sender.sender.as_str())
+            .collect();
+        let more = if senders.len() > SENDERS_NAMED {
+            format!(" and {} more", senders.len() - SENDERS_NAMED)
+        } else {
+            String::new()
+        };
+        let found = format!(
+            "{signals} signals belong to no workload, from {}{more}",
+            names.join(", ")
+        );
         Check::warning(format!("{cluster}: telemetry"), found, fix)
     };
     by_reason.into_iter().map(warning).collect()

@@ -15,7 +15,8 @@ use std::time::Duration;
 /// Options of `picket doctor`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct DoctorOptions {
-    /// Print JSON: `{"ok": bool, "checks": [{"name", "status": "ok|warning|failed", "found", "advice"}]}`.
+    /// Print JSON: `{"ok": bool, "checks": [{"name", "status": "ok|warning|failed", "found",
+    /// "advice"}]}`.
     #[arg(long)]
     json: bool,
 }
@@ -48,7 +49,11 @@ pub async fn run(wiring: &Wiring, options: &DoctorOptions) -> anyhow::Result<Exi
     } else {
         report::print(&checks);
     }
-    Ok(if checks.iter().any(Check::has_failed) { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    Ok(if checks.iter().any(Check::has_failed) {
+        ExitCode::FAILURE
+    } else {
+        ExitCode::SUCCESS
+    })
 }
 
 /// Runs a call with the timeout, and returns errors as text.

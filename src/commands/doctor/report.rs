@@ -27,17 +27,40 @@ pub struct Check {
 impl Check {
     /// Creates the result of a successful check.
     pub fn ok(name: impl Into<String>, found: impl Into<String>) -> Self {
-        Self { name: name.into(), status: Status::Ok, found: found.into(), advice: String::new() }
+        Self {
+            name: name.into(),
+            status: Status::Ok,
+            found: found.into(),
+            advice: String::new(),
+        }
     }
 
     /// Creates the result of a check that found something missing that the mesh can do without.
-    pub fn warning(name: impl Into<String>, found: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self { name: name.into(), status: Status::Warning, found: found.into(), advice: advice.into() }
+    pub fn warning(
+        name: impl Into<String>,
+        found: impl Into<String>,
+        advice: impl Into<String>,
+    ) -> Self {
+        Self {
+            name: name.into(),
+            status: Status::Warning,
+            found: found.into(),
+            advice: advice.into(),
+        }
     }
 
     /// Creates the result of a failed check.
-    pub fn failed(name: impl Into<String>, found: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self { name: name.into(), status: Status::Failed, found: found.into(), advice: advice.into() }
+    pub fn failed(
+        name: impl Into<String>,
+        found: impl Into<String>,
+        advice: impl Into<String>,
+    ) -> Self {
+        Self {
+            name: name.into(),
+            status: Status::Failed,
+            found: found.into(),
+            advice: advice.into(),
+        }
     }
 
     pub fn has_failed(&self) -> bool {
@@ -57,7 +80,10 @@ pub fn print(checks: &[Check]) {
         Status::Warning => "warning",
         Status::Failed => "FAILED",
     };
-    let rows: Vec<_> = checks.iter().map(|c| [word(c.status).to_owned(), c.name.clone(), c.found.clone()]).collect();
+    let rows: Vec<_> = checks
+        .iter()
+        .map(|c| [word(c.status).to_owned(), c.name.clone(), c.found.clone()])
+        .collect();
     table::print(["STATUS", "CHECK", "FOUND"], &rows, "nothing to check");
     let mut advised: Vec<&Check> = checks.iter().filter(|c| !c.advice.is_empty()).collect();
     advised.sort_by_key(|c| !c.has_failed());
@@ -75,10 +101,19 @@ mod tests {
 
     #[test]
     fn warning_is_not_a_failure() {
-        let checks = [Check::ok("a", "fine"), Check::warning("b", "less", "do this")];
+        let checks = [
+            Check::ok("a", "fine"),
+            Check::warning("b", "less", "do this"),
+        ];
         assert_eq!(json(&checks)["ok"], true);
-        let checks = [Check::ok("a", "fine"), Check::failed("c", "gone", "do that")];
+        let checks = [
+            Check::ok("a", "fine"),
+            Check::failed("c", "gone", "do that"),
+        ];
         let report = json(&checks);
-        assert_eq!((&report["ok"], &report["checks"][1]["status"]), (&json!(false), &json!("failed")));
+        assert_eq!(
+            (&report["ok"], &report["checks"][1]["status"]),
+            (&json!(false), &json!("failed"))
+        );
     }
 }

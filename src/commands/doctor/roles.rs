@@ -15,29 +15,43 @@ pub async fn check(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Check> {
     // Every running role has reported before, so a missing report counts at once.
     let mut roll = HealthTracker::new(parts::expected(&wiring.config), Timestamp(0));
     let words = match bus {
-        Some(bus) => with_timeout(async { Ok(bus.latest(PartReport::TOPIC_PREFIX, 0).await?) }).await.ok(),
+        Some(bus) => with_timeout(async { Ok(bus.latest(PartReport::TOPIC_PREFIX, 0).await?) })
+            .await
+            .ok(),
         None => None,
     };
     let now = wall_clock();
     roll.record_bus_poll(words.as_deref(), now);
-    let roles = roll.states(now).into_iter().filter(|state| !matches!(state.part, Part::Bus | Part::Coordinator { .. }));
+    let roles = roll
+        .states(now)
+        .into_iter()
+        .filter(|state| !matches!(state.part, Part::Bus | Part::Coordinator { .. }));
     roles.map(|state| check_role(&state, now)).collect()
 }
 
 fn check_role(state: &PartState, now: Timestamp) -> Check {
     let name = state.part.title();
     let error = |prefix: &str| {
-        let of =
-            |failure: &picket_core::parts::Failure| format!("{prefix}last error {} ago: {}", span(now.since_ms(failure.at)), failure.why);
+        let of = |failure: &picket_core::parts::Failure| {
+            format!(
+                "{prefix}last error {} ago: {}",
+                span(now.since_ms(failure.at)),
+                failure.why
+            )
+        };
         state.failure.as_ref().map(of).unwrap_or_default()
     };
     let start = start(&state.part);
     match state.standing {
         PartHealth::Working => {
-            let worked = state
-                .succeeded_at
-                .map_or_else(|| "no step has succeeded yet".to_owned(), |at| format!("worked {} ago", span(now.since_ms(at))));
-            Check::ok(name, format!("{worked} ({}){}", state.instance, error("; ")))
+            let worked = state.succeeded_at.map_or_else(
+                || "no step has succeeded yet".to_owned(),
+                |at| format!("worked {} ago", span(now.since_ms(at))),
+            );
+            Check::ok(
+                name,
+                format!("{worked} ({}){}", state.instance, error("; ")),
+            )
         }
         PartHealth::Failing => Check::failed(
             name,
@@ -45,15 +59,30 @@ fn check_role(state: &PartState, now: Timestamp) -> Check {
             "fix the cause of the error; the component retries automatically",
         ),
         PartHealth::Silent => {
-            let advice = format!("check that `{start}` is running on {}, and read its log", state.instance);
+            let advice = format!(
+                "check that `{start}` is running on {}, and read its log",
+                state.instance
+            );
             Check::failed(name, format!("{}{}", state.words(now), error("; ")), advice)
         }
         // The mesh works without the dashboard, which also runs chat.
         PartHealth::Unheard if matches!(state.part, Part::Dashboard | Part::Chat) => {
-            Check::warning(name, "has never reported", format!("start it to use the dashboard and chat: {start}"))
+            Check::warning(
+                name,
+                "has never reported",
+                format!("start it to use the dashboard and chat: {start}"),
+            )
         }
-        PartHealth::Unheard => Check::failed(name, "has never reported", format!("start it: {start}{}", removal_hint(&state.part))),
-        PartHealth::Unknown => Check::warning(name, "unknown, because the bus is unreachable", "fix the bus first"),
+        PartHealth::Unheard => Check::failed(
+            name,
+            "has never reported",
+            format!("start it: {start}{}", removal_hint(&state.part)),
+        ),
+        PartHealth::Unknown => Check::warning(
+            name,
+            "unknown, because the bus is unreachable",
+            "fix the bus first",
+        ),
     }
 }
 
@@ -70,7 +99,9 @@ fn start(part: &Part) -> String {
 fn removal_hint(part: &Part) -> &'static str {
     match part {
         Part::Agent { .. } => ", or leave it out of mesh.agents",
-        Part::Observer { .. } | Part::Actuator { .. } => ", or leave its token's file out of mesh.clusters",
+        Part::Observer { .. } | Part::Actuator { .. } => {
+            ", or leave its token's file out of mesh.clusters"
+        }
         _ => "",
     }
 }
@@ -86,17 +117,35 @@ mod tests {
         let now = Timestamp(1_767_600_000_000);
         let ago = |s: i64| now.plus_ms(-s * 1000);
         let state = |standing| PartState {
-            part: Part::Observer { cluster: "east".into() },
+            part: Part::Observer {
+                cluster: "east".into(),
+            },
             standing,
             succeeded_at: Some(ago(3700)),
-            failure: Some(Failure { why: "the API server refuses the token".into(), since: ago(3600), at: ago(2) }),
+            failure: Some(Failure {
+                why: "the API server refuses the token".into(),
+                since: ago(3600),
+                at: ago(2),
+            }),
             instance: "host:7".into(),
         };
-        let check_json = |standing| report::json(&[check_role(&state(standing), now)])["checks"][0].clone();
+        let check_json =
+            |standing| report::json(&[check_role(&state(standing), now)])["checks"][0].clone();
         let failing = check_json(PartHealth::Failing);
-        assert_eq!((&failing["name"], &failing["status"]), (&"observer of east".into(), &"failed".into()));
-        assert_eq!(failing["found"], "failing for 61 min; last error 2 s ago: the API server refuses the token");
-        assert!(check_json(PartHealth::Silent)["advice"].as_str().unwrap().contains("picket observer --cluster east"));
+        assert_eq!(
+            (&failing["name"], &failing["status"]),
+            (&"observer of east".into(), &"failed".into())
+        );
+        assert_eq!(
+            failing["found"],
+            "failing for 61 min; last error 2 s ago: the API server refuses the token"
+        );
+        assert!(
+            check_json(PartHealth::Silent)["advice"]
+                .as_str()
+                .unwrap()
+                .contains("picket observer --cluster east")
+        );
         assert_eq!(check_json(PartHealth::Working)["status"], "ok");
         assert_eq!(check_json(PartHealth::Unheard)["status"], "failed");
         assert_eq!(check_json(PartHealth::Unknown)["status"], "warning");

@@ -21,43 +21,77 @@ pub struct RunbookFile {
     pub source: String,
 }
 
-/// Returns a file, or all Markdown files in a folder, in the order of their names. The id is the path from the root of the git repository on,
-/// or else from the named folder on, so that a file keeps its id however it is added.
+/// Returns a file, or all Markdown files in a folder, in the order of their names. The id is the
+/// path from the root of the git repository on, or else from the named folder on, so that a file
+/// keeps its id however it is added.
 ///
 /// # Errors
 /// Returns an error if the path cannot be read or holds too many files.
 pub fn find(path: &Path) -> anyhow::Result<Vec<RunbookFile>> {
-    let path = path.canonicalize().with_context(|| path.display().to_string())?;
-    let folder = if path.is_dir() { &*path } else { path.parent().unwrap_or(&path) };
-    let root = folder.ancestors().find(|parent| parent.join(".git").exists()).unwrap_or(folder);
+    let path = path
+        .canonicalize()
+        .with_context(|| path.display().to_string())?;
+    let folder = if path.is_dir() {
+        &*path
+    } else {
+        path.parent().unwrap_or(&path)
+    };
+    let root = folder
+        .ancestors()
+        .find(|parent| parent.join(".git").exists())
+        .unwrap_or(folder);
     let mut files = Vec::new();
     if path.is_dir() {
         walk(&path, &mut files)?;
     } else {
         files.push(path.clone());
     }
-    Ok(files.into_iter().map(|path| RunbookFile { id: id(root, &path), source: path.display().to_string(), path }).collect())
+    Ok(files
+        .into_iter()
+        .map(|path| RunbookFile {
+            id: id(root, &path),
+            source: path.display().to_string(),
+            path,
+        })
+        .collect())
 }
 
 fn id(root: &Path, path: &Path) -> DocumentId {
-    let below = path.strip_prefix(root).unwrap_or(path).with_file_name(name(path));
-    let root = root.file_name().map_or_else(|| "runbooks".into(), |name| name.to_string_lossy());
+    let below = path
+        .strip_prefix(root)
+        .unwrap_or(path)
+        .with_file_name(name(path));
+    let root = root
+        .file_name()
+        .map_or_else(|| "runbooks".into(), |name| name.to_string_lossy());
     DocumentId(format!("{root}/{}", below.display()))
 }
 
-/// Returns the name of a file without its extension, and without a second one as in `queue.html.md`.
+/// Returns the name of a file without its extension, and without a second one as in
+/// `queue.html.md`.
 pub fn name(path: &Path) -> &str {
-    let name = path.file_stem().and_then(|name| name.to_str()).unwrap_or("runbook");
+    let name = path
+        .file_stem()
+        .and_then(|name| name.to_str())
+        .unwrap_or("runbook");
     name.strip_suffix(".html").unwrap_or(name)
 }
 
 fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
     let entries = std::fs::read_dir(folder).with_context(|| folder.display().to_string())?;
-    let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
+    let mut paths = entries
+        .map(|entry| Ok(entry?.path()))
+        .collect::<std::io::Result<Vec<_>>>()?;
     paths.sort();
     for path in paths {
-        let is_hidden = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.') || name == "node_modules");
-        let is_markdown = path.extension().is_some_and(|end| EXTENSIONS.iter().any(|known| end.eq_ignore_ascii_case(known)));
+        let is_hidden = path
+            .file_name()
+            .is_some_and(|name| name.to_string_lossy().starts_with('.') || name == "node_modules");
+        let is_markdown = path.extension().is_some_and(|end| {
+            EXTENSIONS
+                .iter()
+                .any(|known| end.eq_ignore_ascii_case(known))
+        });
         if is_hidden {
             continue;
         }
@@ -102,7 +136,8 @@ impl TempClone {
         Ok(found)
     }
 
-    /// Returns the start of the sources of all files. It differs between repositories of the same name.
+    /// Returns the start of the sources of all files. It differs between repositories of the same
+    /// name.
     pub fn sources(&self) -> String {
         format!("{}/", self.address)
     }
@@ -119,7 +154,9 @@ impl Drop for TempClone {
 /// Removes the user and the password from a URL.
 fn without_password(repository: &str) -> String {
     let repository = repository.trim_end_matches('/');
-    let Some((scheme, rest)) = repository.split_once("://") else { return repository.to_owned() };
+    let Some((scheme, rest)) = repository.split_once("://") else {
+        return repository.to_owned();
+    };
     let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
     let host = host.rsplit('@').next().unwrap_or(host);
     format!("{scheme}://{host}/{path}")
@@ -130,14 +167,22 @@ fn without_password(repository: &str) -> String {
 /// # Errors
 /// Returns an error if git fails. It does not ask for a password.
 pub async fn clone(repository: &str) -> anyhow::Result<TempClone> {
-    let last = repository.trim_end_matches('/').rsplit(['/', ':']).next().unwrap_or_default();
+    let last = repository
+        .trim_end_matches('/')
+        .rsplit(['/', ':'])
+        .next()
+        .unwrap_or_default();
     let name = last.trim_end_matches(".git").to_owned();
     if name.is_empty() || name.starts_with('.') {
         bail!("{repository}: the address must end with the name of the repository");
     }
     let parent = std::env::temp_dir().join(format!("picket-kb-{:016x}", rand::random::<u64>()));
     std::fs::create_dir(&parent)?;
-    let clone = TempClone { parent, name, address: without_password(repository) };
+    let clone = TempClone {
+        parent,
+        name,
+        address: without_password(repository),
+    };
     let mut git = tokio::process::Command::new("git");
     git.args(["clone", "--quiet"]);
     // Git links the files of a local repository, and warns that it ignores the depth.
@@ -145,8 +190,13 @@ pub async fn clone(repository: &str) -> anyhow::Result<TempClone> {
         git.args(["--depth", "1"]);
     }
     git.args(["--", repository]).arg(clone.folder());
-    git.env("GIT_TERMINAL_PROMPT", "0").stdin(Stdio::null()).kill_on_drop(true);
-    let status = tokio::time::timeout(CLONE_TIMEOUT, git.status()).await.context("`git clone` timed out")?.context("cannot run git")?;
+    git.env("GIT_TERMINAL_PROMPT", "0")
+        .stdin(Stdio::null())
+        .kill_on_drop(true);
+    let status = tokio::time::timeout(CLONE_TIMEOUT, git.status())
+        .await
+        .context("`git clone` timed out")?
+        .context("cannot run git")?;
     if !status.success() {
         bail!("{repository}: `git clone` failed");
     }
@@ -162,24 +212,47 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().join("shop");
         std::fs::create_dir_all(root.join("alerts/.hidden")).unwrap();
-        for file in ["alerts/queue.html.md", "alerts/logo.png", "alerts/.hidden/x.md", "README.MD"] {
+        for file in [
+            "alerts/queue.html.md",
+            "alerts/logo.png",
+            "alerts/.hidden/x.md",
+            "README.MD",
+        ] {
             std::fs::write(root.join(file), "x").unwrap();
         }
-        let ids = |path: &Path| find(path).unwrap().into_iter().map(|found| found.id.0).collect::<Vec<_>>();
+        let ids = |path: &Path| {
+            find(path)
+                .unwrap()
+                .into_iter()
+                .map(|found| found.id.0)
+                .collect::<Vec<_>>()
+        };
         assert_eq!(ids(&root), ["shop/README", "shop/alerts/queue"]);
         assert_eq!(ids(&root.join("alerts")), ["alerts/queue"]);
         std::fs::create_dir(root.join(".git")).unwrap();
         assert_eq!(ids(&root.join("alerts")), ["shop/alerts/queue"]);
-        assert_eq!(ids(&root.join("alerts/queue.html.md")), ["shop/alerts/queue"]);
+        assert_eq!(
+            ids(&root.join("alerts/queue.html.md")),
+            ["shop/alerts/queue"]
+        );
         assert!(find(&root.join("missing")).is_err());
     }
 
     #[test]
     fn source_omits_password() {
         for (repository, address) in [
-            ("https://kim:secret@git.example/ops/runbooks.git/", "https://git.example/ops/runbooks.git"),
-            ("https://git.example/ops/runbooks", "https://git.example/ops/runbooks"),
-            ("git@git.example:ops/runbooks.git", "git@git.example:ops/runbooks.git"),
+            (
+                "https://kim:secret@git.example/ops/runbooks.git/",
+                "https://git.example/ops/runbooks.git",
+            ),
+            (
+                "https://git.example/ops/runbooks",
+                "https://git.example/ops/runbooks",
+            ),
+            (
+                "git@git.example:ops/runbooks.git",
+                "git@git.example:ops/runbooks.git",
+            ),
             ("/srv/runbooks", "/srv/runbooks"),
         ] {
             assert_eq!(without_password(repository), address);

@@ -14,10 +14,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Leases for other automation. Each write should carry the lease's token, and its target should reject lower tokens.
+/// Leases for other automation. Each write should carry the lease's token, and its target should
+/// reject lower tokens.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum HoldCommand {
-    /// Acquire a lease on all given scopes, or fail if any is unavailable. Prints one fencing token per scope.
+    /// Acquire a lease on all given scopes, or fail if any is unavailable. Prints one fencing token
+    /// per scope.
     Acquire {
         #[command(flatten)]
         args: LeaseArgs,
@@ -100,28 +102,60 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if another client holds a scope, the token does not belong to the lease, or the request times out.
+/// Returns an error if another client holds a scope, the token does not belong to the lease, or the
+/// request times out.
 pub async fn run(wiring: &Wiring, command: &HoldCommand) -> anyhow::Result<()> {
     match command {
         HoldCommand::Acquire { args } => {
-            let answer = crate::commands::submit(wiring, Command::AcquireLease { scopes: args.sorted(), ttl_ms: args.ttl.ms() }).await?;
+            let answer = crate::commands::submit(
+                wiring,
+                Command::AcquireLease {
+                    scopes: args.sorted(),
+                    ttl_ms: args.ttl.ms(),
+                },
+            )
+            .await?;
             print(answer, args.json)
         }
-        HoldCommand::Queue { args, priority, timeout } => {
+        HoldCommand::Queue {
+            args,
+            priority,
+            timeout,
+        } => {
             let priority = match priority.as_str() {
                 "containment" => LeasePriority::Containment,
                 "savings" => LeasePriority::Savings,
                 _ => LeasePriority::Repair,
             };
-            let command = Command::QueueLease { scopes: args.sorted(), ttl_ms: args.ttl.ms(), priority };
+            let command = Command::QueueLease {
+                scopes: args.sorted(),
+                ttl_ms: args.ttl.ms(),
+                priority,
+            };
             print(wait_in_queue(wiring, command, *timeout).await?, args.json)
         }
-        HoldCommand::Renew { scope, token, ttl, json } => {
-            let command = Command::RenewLease { scope: scope.clone(), token: FencingToken(*token), ttl_ms: ttl.ms() };
+        HoldCommand::Renew {
+            scope,
+            token,
+            ttl,
+            json,
+        } => {
+            let command = Command::RenewLease {
+                scope: scope.clone(),
+                token: FencingToken(*token),
+                ttl_ms: ttl.ms(),
+            };
             print(crate::commands::submit(wiring, command).await?, *json)
         }
         HoldCommand::Release { scope, token, json } => {
-            crate::commands::submit(wiring, Command::ReleaseLease { scope: scope.clone(), token: FencingToken(*token) }).await?;
+            crate::commands::submit(
+                wiring,
+                Command::ReleaseLease {
+                    scope: scope.clone(),
+                    token: FencingToken(*token),
+                },
+            )
+            .await?;
             if *json {
                 return crate::commands::print_json(&serde_json::json!({ "released": scope }));
             }
@@ -158,15 +192,29 @@ struct LeaseGrant {
 }
 
 fn print(answer: Answer, json: bool) -> anyhow::Result<()> {
-    let Answer::Leased { tokens, expires_at, preempt_at } = answer else { bail!("unexpected response from the coordinator: {answer:?}") };
+    let Answer::Leased {
+        tokens,
+        expires_at,
+        preempt_at,
+    } = answer
+    else {
+        bail!("unexpected response from the coordinator: {answer:?}")
+    };
     if json {
-        return crate::commands::print_json(&LeaseGrant { tokens, expires_at, preempt_at });
+        return crate::commands::print_json(&LeaseGrant {
+            tokens,
+            expires_at,
+            preempt_at,
+        });
     }
     for (scope, token) in tokens {
         println!("{scope}  token {token}  until {expires_at}");
     }
     if let Some(at) = preempt_at {
-        println!("a request with higher priority is waiting: the lease ends at {at} and cannot be extended");
+        println!(
+            "a request with higher priority is waiting: the lease ends at {at} and cannot be \
+             extended"
+        );
     }
     Ok(())
 }

@@ -50,7 +50,11 @@ pub async fn run(wiring: &Wiring, command: &LeaseCommand) -> anyhow::Result<()> 
         LeaseCommand::Show { namespace, json } => (json, format!("/{namespace}")),
     };
     let status = coordinator.status().await?;
-    let leases: Vec<LeaseView> = status.leases.into_iter().filter(|l| l.scope.to_string().ends_with(&ending)).collect();
+    let leases: Vec<LeaseView> = status
+        .leases
+        .into_iter()
+        .filter(|l| l.scope.to_string().ends_with(&ending))
+        .collect();
     if *json {
         return super::print_json(&leases);
     }
@@ -58,9 +62,19 @@ pub async fn run(wiring: &Wiring, command: &LeaseCommand) -> anyhow::Result<()> 
         .iter()
         .map(|l| {
             let left_s = l.expires_at.since_ms(status.now) as f64 / 1000.0;
-            [l.scope.to_string(), l.holder.clone(), l.token.to_string(), format!("{left_s:.0} s"), l.waiting.join(", ")]
+            [
+                l.scope.to_string(),
+                l.holder.clone(),
+                l.token.to_string(),
+                format!("{left_s:.0} s"),
+                l.waiting.join(", "),
+            ]
         })
         .collect();
-    table::print(["SCOPE", "HOLDER", "TOKEN", "LEFT", "WAITING"], &rows, "no scope is held");
+    table::print(
+        ["SCOPE", "HOLDER", "TOKEN", "LEFT", "WAITING"],
+        &rows,
+        "no scope is held",
+    );
     Ok(())
 }

@@ -17,11 +17,27 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[serde(tag = "event", rename_all = "snake_case")]
 enum LeaseEvent {
     /// The scope has a new lease.
-    Granted { scope: Scope, holder: String, token: FencingToken, at: Timestamp },
+    Granted {
+        scope: Scope,
+        holder: String,
+        token: FencingToken,
+        at: Timestamp,
+    },
     /// The holder will be preempted.
-    Noticed { scope: Scope, holder: String, token: FencingToken, preempt_at: Timestamp, at: Timestamp },
+    Noticed {
+        scope: Scope,
+        holder: String,
+        token: FencingToken,
+        preempt_at: Timestamp,
+        at: Timestamp,
+    },
     /// The lease with this token has ended.
-    Ended { scope: Scope, holder: String, token: FencingToken, at: Timestamp },
+    Ended {
+        scope: Scope,
+        holder: String,
+        token: FencingToken,
+        at: Timestamp,
+    },
 }
 
 /// Prints all current leases and then every change, until it is interrupted.
@@ -37,11 +53,22 @@ pub(super) async fn run(coordinator: &impl Coordinator, json: bool) -> anyhow::R
                 is_unreachable = false;
                 let now = by_scope(&status);
                 for event in changes(&before, &now, status.now) {
-                    println!("{}", if json { serde_json::to_string(&event)? } else { describe(&event) });
+                    println!(
+                        "{}",
+                        if json {
+                            serde_json::to_string(&event)?
+                        } else {
+                            describe(&event)
+                        }
+                    );
                 }
                 before = now;
             }
-            Err(error @ (PortError::Unavailable { .. } | PortError::Timeout { .. } | PortError::Full { .. })) => {
+            Err(
+                error @ (PortError::Unavailable { .. }
+                | PortError::Timeout { .. }
+                | PortError::Full { .. }),
+            ) => {
                 if !std::mem::replace(&mut is_unreachable, true) {
                     eprintln!("picket: {error}; still watching");
                 }
@@ -52,39 +79,85 @@ pub(super) async fn run(coordinator: &impl Coordinator, json: bool) -> anyhow::R
 }
 
 fn by_scope(status: &CoordinatorStatus) -> BTreeMap<Scope, LeaseView> {
-    status.leases.iter().map(|lease| (lease.scope.clone(), lease.clone())).collect()
+    status
+        .leases
+        .iter()
+        .map(|lease| (lease.scope.clone(), lease.clone()))
+        .collect()
 }
 
 /// Returns the changes. The end of a lease comes first, because a scope is released before its next
 /// holder gets it.
-fn changes(before: &BTreeMap<Scope, LeaseView>, now: &BTreeMap<Scope, LeaseView>, at: Timestamp) -> Vec<LeaseEvent> {
-    let same = |lease: &LeaseView, others: &BTreeMap<Scope, LeaseView>| others.get(&lease.scope).is_some_and(|o| o.token == lease.token);
+fn changes(
+    before: &BTreeMap<Scope, LeaseView>,
+    now: &BTreeMap<Scope, LeaseView>,
+    at: Timestamp,
+) -> Vec<LeaseEvent> {
+    let same = |lease: &LeaseView, others: &BTreeMap<Scope, LeaseView>| {
+        others
+            .get(&lease.scope)
+            .is_some_and(|o| o.token == lease.token)
+    };
     let own = |l: &LeaseView| (l.scope.clone(), l.holder.clone(), l.token);
     let ended = before.values().filter(|l| !same(l, now)).map(|l| {
         let (scope, holder, token) = own(l);
-        LeaseEvent::Ended { scope, holder, token, at }
+        LeaseEvent::Ended {
+            scope,
+            holder,
+            token,
+            at,
+        }
     });
     let granted = now.values().filter(|l| !same(l, before)).map(|l| {
         let (scope, holder, token) = own(l);
-        LeaseEvent::Granted { scope, holder, token, at }
+        LeaseEvent::Granted {
+            scope,
+            holder,
+            token,
+            at,
+        }
     });
     let noticed = now.values().filter_map(|l| {
         let preempt_at = l.preempt_at?;
-        let known = before.get(&l.scope).is_some_and(|b| b.token == l.token && b.preempt_at.is_some());
+        let known = before
+            .get(&l.scope)
+            .is_some_and(|b| b.token == l.token && b.preempt_at.is_some());
         let (scope, holder, token) = own(l);
-        (!known).then_some(LeaseEvent::Noticed { scope, holder, token, preempt_at, at })
+        (!known).then_some(LeaseEvent::Noticed {
+            scope,
+            holder,
+            token,
+            preempt_at,
+            at,
+        })
     });
     ended.chain(granted).chain(noticed).collect()
 }
 
 fn describe(event: &LeaseEvent) -> String {
     match event {
-        LeaseEvent::Granted { scope, holder, token, at } => format!("{at}  granted  {scope}  to {holder}, token {token}"),
-        LeaseEvent::Noticed { scope, holder, token, preempt_at, at } => {
+        LeaseEvent::Granted {
+            scope,
+            holder,
+            token,
+            at,
+        } => format!("{at}  granted  {scope}  to {holder}, token {token}"),
+        LeaseEvent::Noticed {
+            scope,
+            holder,
+            token,
+            preempt_at,
+            at,
+        } => {
             let left_s = preempt_at.since_ms(*at) as f64 / 1000.0;
             format!("{at}  noticed  {scope}  {holder}, token {token}, has {left_s:.0} s left")
         }
-        LeaseEvent::Ended { scope, holder, token, at } => format!("{at}  ended    {scope}  of {holder}, token {token}"),
+        LeaseEvent::Ended {
+            scope,
+            holder,
+            token,
+            at,
+        } => format!("{at}  ended    {scope}  of {holder}, token {token}"),
     }
 }
 
@@ -107,15 +180,44 @@ mod tests {
 
     #[test]
     fn reports_holder_changes_but_not_renewals() {
-        let before = BTreeMap::from([lease("kept", 1, None), lease("handed", 2, None), lease("gone", 3, None), lease("noticed", 4, None)]);
-        let now = BTreeMap::from([lease("kept", 1, None), lease("handed", 7, None), lease("new", 6, None), lease("noticed", 4, Some(50))]);
+        let before = BTreeMap::from([
+            lease("kept", 1, None),
+            lease("handed", 2, None),
+            lease("gone", 3, None),
+            lease("noticed", 4, None),
+        ]);
+        let now = BTreeMap::from([
+            lease("kept", 1, None),
+            lease("handed", 7, None),
+            lease("new", 6, None),
+            lease("noticed", 4, Some(50)),
+        ]);
         let events = changes(&before, &now, Timestamp(5));
-        let kinds: Vec<String> =
-            events.iter().map(|e| describe(e).split_whitespace().skip(1).take(2).collect::<Vec<_>>().join(" ")).collect();
+        let kinds: Vec<String> = events
+            .iter()
+            .map(|e| {
+                describe(e)
+                    .split_whitespace()
+                    .skip(1)
+                    .take(2)
+                    .collect::<Vec<_>>()
+                    .join(" ")
+            })
+            .collect();
         assert_eq!(
             kinds,
-            ["ended ext:test/gone", "ended ext:test/handed", "granted ext:test/handed", "granted ext:test/new", "noticed ext:test/noticed"]
+            [
+                "ended ext:test/gone",
+                "ended ext:test/handed",
+                "granted ext:test/handed",
+                "granted ext:test/new",
+                "noticed ext:test/noticed"
+            ]
         );
-        assert_eq!(changes(&now, &now, Timestamp(6)), [], "each change is reported once");
+        assert_eq!(
+            changes(&now, &now, Timestamp(6)),
+            [],
+            "each change is reported once"
+        );
     }
 }

@@ -7,7 +7,9 @@ use picket_core::time::Timestamp;
 #[must_use]
 pub fn now_us() -> u64 {
     // CLOCK_MONOTONIC exists on every Linux system.
-    clock_gettime(ClockId::CLOCK_MONOTONIC).map_or(0, |t| t.tv_sec() as u64 * 1_000_000 + t.tv_nsec() as u64 / 1_000)
+    clock_gettime(ClockId::CLOCK_MONOTONIC).map_or(0, |t| {
+        t.tv_sec() as u64 * 1_000_000 + t.tv_nsec() as u64 / 1_000
+    })
 }
 
 /// Returns the time that the nodes propose.

@@ -32,17 +32,32 @@ impl Group {
     ///
     /// # Errors
     /// Returns an error if a process cannot be started.
-    pub fn start(program: &Path, callers: &[Principal], namespaces: Option<Namespaces>) -> io::Result<Self> {
+    pub fn start(
+        program: &Path,
+        callers: &[Principal],
+        namespaces: Option<Namespaces>,
+    ) -> io::Result<Self> {
         let dir = tempfile::tempdir()?;
         let addresses: BTreeMap<u64, String> = match namespaces {
-            Some(_) => (1..=NODES).map(|id| (id, format!("{}:{PORT}", namespaces::address(id)))).collect(),
+            Some(_) => (1..=NODES)
+                .map(|id| (id, format!("{}:{PORT}", namespaces::address(id))))
+                .collect(),
             None => free_addresses()?,
         };
-        let principals: Vec<_> = (1..=NODES).map(Principal::Node).chain(callers.iter().cloned()).collect();
+        let principals: Vec<_> = (1..=NODES)
+            .map(Principal::Node)
+            .chain(callers.iter().cloned())
+            .collect();
         let hosts: Vec<_> = (1..=NODES).map(namespaces::address).collect();
         pki::init_demo(&dir.path().join("pki"), &principals, &hosts).map_err(io::Error::other)?;
-        let mut group =
-            Self { program: program.to_owned(), dir, addresses, processes: BTreeMap::new(), namespaces, unexpected_exits: Vec::new() };
+        let mut group = Self {
+            program: program.to_owned(),
+            dir,
+            addresses,
+            processes: BTreeMap::new(),
+            namespaces,
+            unexpected_exits: Vec::new(),
+        };
         for id in group.ids() {
             group.start_node(id)?;
         }
@@ -82,24 +97,46 @@ impl Group {
     /// Returns an error if the process cannot be started.
     pub fn start_node(&mut self, id: u64) -> io::Result<()> {
         if let Some(child) = self.processes.get_mut(&id) {
-            let Some(status) = child.try_wait()? else { return Ok(()) };
-            self.unexpected_exits.push(format!("node {id} exited unexpectedly: {status}"));
+            let Some(status) = child.try_wait()? else {
+                return Ok(());
+            };
+            self.unexpected_exits
+                .push(format!("node {id} exited unexpectedly: {status}"));
         }
         let mut command = match &self.namespaces {
             Some(namespaces) => {
                 let mut command = Command::new("ip");
-                command.args(["netns", "exec", &namespaces.name(id)]).arg(&self.program);
+                command
+                    .args(["netns", "exec", &namespaces.name(id)])
+                    .arg(&self.program);
                 command
             }
             None => Command::new(&self.program),
         };
-        let log: File = OpenOptions::new().create(true).append(true).open(self.log_path(id))?;
-        command.args(["node", "--id", &id.to_string(), "--listen", &self.addresses[&id]]);
+        let log: File = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(self.log_path(id))?;
+        command.args([
+            "node",
+            "--id",
+            &id.to_string(),
+            "--listen",
+            &self.addresses[&id],
+        ]);
         for (peer, address) in &self.addresses {
             command.arg("--peer").arg(format!("{peer}={address}"));
         }
-        command.arg("--data").arg(self.dir.path().join(format!("node-{id}"))).arg("--pki").arg(self.pki());
-        let child = command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log).spawn()?;
+        command
+            .arg("--data")
+            .arg(self.dir.path().join(format!("node-{id}")))
+            .arg("--pki")
+            .arg(self.pki());
+        let child = command
+            .stdin(Stdio::piped())
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            .spawn()?;
         self.processes.insert(id, child);
         Ok(())
     }
@@ -116,9 +153,12 @@ impl Group {
     /// # Errors
     /// Returns an error if waiting for the process fails.
     pub fn sigkill(&mut self, id: u64) -> io::Result<()> {
-        let Some(mut child) = self.processes.remove(&id) else { return Ok(()) };
+        let Some(mut child) = self.processes.remove(&id) else {
+            return Ok(());
+        };
         if let Some(status) = child.try_wait()? {
-            self.unexpected_exits.push(format!("node {id} exited unexpectedly: {status}"));
+            self.unexpected_exits
+                .push(format!("node {id} exited unexpectedly: {status}"));
             return Ok(());
         }
         child.kill()?;
@@ -148,7 +188,9 @@ impl Group {
     /// # Errors
     /// Returns the error of the `ip` command.
     pub fn heal_links(&mut self, links: &[(u64, u64)]) -> io::Result<()> {
-        self.namespaces.as_mut().map_or(Ok(()), |n| n.heal_links(links))
+        self.namespaces
+            .as_mut()
+            .map_or(Ok(()), |n| n.heal_links(links))
     }
 
     /// Restores all links, resumes paused processes and restarts dead ones.
@@ -176,12 +218,20 @@ impl Group {
     ///
     /// # Errors
     /// Returns an error if its certificate cannot be used.
-    pub fn client(&self, principal: &Principal, nodes: &[u64], request_timeout_ms: u64) -> io::Result<CoordinatorClient> {
+    pub fn client(
+        &self,
+        principal: &Principal,
+        nodes: &[u64],
+        request_timeout_ms: u64,
+    ) -> io::Result<CoordinatorClient> {
         let pki = self.pki();
         let read = |name: String| fs::read_to_string(pki.join(name));
         let stem = principal.file_stem();
         CoordinatorClient::connect(ClientConfig {
-            endpoints: nodes.iter().filter_map(|id| self.addresses.get(id).cloned()).collect(),
+            endpoints: nodes
+                .iter()
+                .filter_map(|id| self.addresses.get(id).cloned())
+                .collect(),
             ca_pem: read("ca.pem".to_owned())?,
             cert_pem: read(format!("{stem}.pem"))?,
             key_pem: read(format!("{stem}.key"))?,
@@ -195,8 +245,11 @@ impl Group {
     pub fn panics(&self) -> Vec<String> {
         let of = |id: u64| {
             let text = fs::read_to_string(self.log_path(id)).unwrap_or_default();
-            let panics: Vec<_> =
-                text.lines().filter(|line| line.contains("panicked at")).map(|line| format!("node {id}: {line}")).collect();
+            let panics: Vec<_> = text
+                .lines()
+                .filter(|line| line.contains("panicked at"))
+                .map(|line| format!("node {id}: {line}"))
+                .collect();
             panics
         };
         self.ids().into_iter().flat_map(of).collect()
@@ -210,7 +263,10 @@ impl Group {
             let lines: Vec<_> = text.lines().collect();
             lines[lines.len().saturating_sub(15)..].join("\n")
         };
-        self.ids().into_iter().map(|id| format!("== node {id}\n{}\n", tail(&self.log_path(id)))).collect()
+        self.ids()
+            .into_iter()
+            .map(|id| format!("== node {id}\n{}\n", tail(&self.log_path(id))))
+            .collect()
     }
 }
 
@@ -226,6 +282,11 @@ impl Drop for Group {
 /// Returns addresses with free ports.
 fn free_addresses() -> io::Result<BTreeMap<u64, String>> {
     // Bind all of them at the same time, so that they are distinct.
-    let listeners: Vec<_> = (1..=NODES).map(|_| std::net::TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
-    (1..).zip(&listeners).map(|(id, listener)| Ok((id, listener.local_addr()?.to_string()))).collect()
+    let listeners: Vec<_> = (1..=NODES)
+        .map(|_| std::net::TcpListener::bind("127.0.0.1:0"))
+        .collect::<Result<_, _>>()?;
+    (1..)
+        .zip(&listeners)
+        .map(|(id, listener)| Ok((id, listener.local_addr()?.to_string())))
+        .collect()
 }

@@ -90,8 +90,12 @@ impl Search<'_> {
             }
         }
         found.retain(|index| self.operations[*index].began_us <= until_us);
-        let changes_nothing = |operation: &Operation| operation.is_known() && lock.after(operation) == Some(lock);
-        if let Some(at_once) = found.iter().find(|index| changes_nothing(&self.operations[**index])) {
+        let changes_nothing =
+            |operation: &Operation| operation.is_known() && lock.after(operation) == Some(lock);
+        if let Some(at_once) = found
+            .iter()
+            .find(|index| changes_nothing(&self.operations[**index]))
+        {
             return vec![*at_once];
         }
         let mut unanswered_takes = 0;
@@ -119,7 +123,8 @@ impl Search<'_> {
     fn backtrack(&mut self, choice: &Choice) {
         self.placed[choice.operation] = false;
         self.set = self.set.wrapping_sub(self.marks[choice.operation]);
-        self.unanswered_takes -= usize::from(is_unanswered_take(&self.operations[choice.operation]));
+        self.unanswered_takes -=
+            usize::from(is_unanswered_take(&self.operations[choice.operation]));
         self.first = choice.first;
     }
 
@@ -137,7 +142,10 @@ pub fn search(mut operations: Vec<Operation>) -> SearchResult {
     let mut rng = ChaCha8Rng::seed_from_u64(0);
     let mut search = Search {
         operations: &operations,
-        marks: operations.iter().map(|o| if o.is_known() { rng.random() } else { 0 }).collect(),
+        marks: operations
+            .iter()
+            .map(|o| if o.is_known() { rng.random() } else { 0 })
+            .collect(),
         placed: vec![false; operations.len()],
         first: 0,
         set: 0,
@@ -157,7 +165,11 @@ pub fn search(mut operations: Vec<Operation>) -> SearchResult {
         let Some(next) = left.pop() else {
             let Some(choice) = taken.pop() else {
                 let stuck = best.2.iter().map(|index| operations[*index]).collect();
-                return SearchResult::None { placed: best.0, lock: best.1, stuck };
+                return SearchResult::None {
+                    placed: best.0,
+                    lock: best.1,
+                    stuck,
+                };
             };
             search.backtrack(&choice);
             known_left += usize::from(operations[choice.operation].is_known());
@@ -168,10 +180,17 @@ pub fn search(mut operations: Vec<Operation>) -> SearchResult {
         if steps > STEPS_MAX {
             return SearchResult::GaveUp;
         }
-        let Some(after) = lock.after(&operations[next]) else { continue };
+        let Some(after) = lock.after(&operations[next]) else {
+            continue;
+        };
         let first = search.first;
         search.place(next);
-        let choice = Choice { operation: next, before: lock, first, left: std::mem::take(&mut left) };
+        let choice = Choice {
+            operation: next,
+            before: lock,
+            first,
+            left: std::mem::take(&mut left),
+        };
         let fewest = tried.entry(search.digest(&after)).or_insert(usize::MAX);
         let was_tried = *fewest <= search.unanswered_takes;
         *fewest = (*fewest).min(search.unanswered_takes);

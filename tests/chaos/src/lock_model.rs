@@ -33,12 +33,19 @@ impl Lock {
     }
 
     const fn freed(self) -> Self {
-        Self { holder: None, ..self }
+        Self {
+            holder: None,
+            ..self
+        }
     }
 
     /// Returns the lock after its lease, if any, has expired.
     fn freed_by_time(self) -> Self {
-        Self { holder: None, now_us: self.now_us.max(self.holder.map_or(0, |h| h.until_us)), ..self }
+        Self {
+            holder: None,
+            now_us: self.now_us.max(self.holder.map_or(0, |h| h.until_us)),
+            ..self
+        }
     }
 
     /// Returns the lock after the operation, or `None` if the operation is
@@ -51,29 +58,59 @@ impl Lock {
         let until_us = operation.holds_until_us;
         match (operation.asked, operation.response) {
             (LockRequest::Take, LockResponse::Leased(token)) => {
-                let holder = Some(Holder { token: Some(token), until_us });
-                (self.has_ended(operation) && token > self.last).then_some(Self { last: token, holder, ..self.freed_by_time() })
+                let holder = Some(Holder {
+                    token: Some(token),
+                    until_us,
+                });
+                (self.has_ended(operation) && token > self.last).then_some(Self {
+                    last: token,
+                    holder,
+                    ..self.freed_by_time()
+                })
             }
             (LockRequest::Take, LockResponse::Refused) => self.holder.is_some().then_some(self),
             // The client never learned about this lease, so it does not rely on it, and the lease
             // may end at any time. Therefore all such takes are equivalent.
             (LockRequest::Take, LockResponse::Unknown) => {
-                self.has_ended(operation).then_some(Self { holder: Some(Holder { token: None, until_us: 0 }), ..self.freed_by_time() })
+                self.has_ended(operation).then_some(Self {
+                    holder: Some(Holder {
+                        token: None,
+                        until_us: 0,
+                    }),
+                    ..self.freed_by_time()
+                })
             }
             (LockRequest::Renew(token), LockResponse::Leased(same)) => {
-                let holder = self.holder.map(|h| Holder { until_us: h.until_us.max(until_us), ..h });
+                let holder = self.holder.map(|h| Holder {
+                    until_us: h.until_us.max(until_us),
+                    ..h
+                });
                 (same == token && self.is_held_with(token)).then_some(Self { holder, ..self })
             }
-            (LockRequest::Release(token), LockResponse::Done | LockResponse::Unknown) => self.is_held_with(token).then_some(self.freed()),
-            (LockRequest::Renew(token) | LockRequest::Release(token), LockResponse::Refused) => match self.is_held_with(token) {
-                false => Some(self),
-                true => self.has_ended(operation).then_some(self.freed_by_time()),
-            },
-            (LockRequest::Look, LockResponse::Seen(None)) => self.has_ended(operation).then_some(self.freed_by_time()),
-            (LockRequest::Look, LockResponse::Seen(Some(token))) => match self.holder {
-                Some(Holder { token: None, until_us }) if token > self.last => {
-                    Some(Self { last: token, holder: Some(Holder { token: Some(token), until_us }), ..self })
+            (LockRequest::Release(token), LockResponse::Done | LockResponse::Unknown) => {
+                self.is_held_with(token).then_some(self.freed())
+            }
+            (LockRequest::Renew(token) | LockRequest::Release(token), LockResponse::Refused) => {
+                match self.is_held_with(token) {
+                    false => Some(self),
+                    true => self.has_ended(operation).then_some(self.freed_by_time()),
                 }
+            }
+            (LockRequest::Look, LockResponse::Seen(None)) => {
+                self.has_ended(operation).then_some(self.freed_by_time())
+            }
+            (LockRequest::Look, LockResponse::Seen(Some(token))) => match self.holder {
+                Some(Holder {
+                    token: None,
+                    until_us,
+                }) if token > self.last => Some(Self {
+                    last: token,
+                    holder: Some(Holder {
+                        token: Some(token),
+                        until_us,
+                    }),
+                    ..self
+                }),
                 _ => self.is_held_with(token).then_some(self),
             },
             // A renewal that may have been applied only extends the lease. Leaving it

@@ -39,15 +39,28 @@ fn main() -> io::Result<ExitCode> {
                     None
                 }
             };
-            let fresh = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0)).random_range(0..1 << 40);
+            let fresh = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0))
+                .random_range(0..1 << 40);
             let seed = options.seed.unwrap_or(fresh);
-            let verdict = tokio::runtime::Runtime::new()?.block_on(run::run(seed, options.seconds, namespaces))?;
+            let verdict = tokio::runtime::Runtime::new()?.block_on(run::run(
+                seed,
+                options.seconds,
+                namespaces,
+            ))?;
             println!("{verdict}");
-            Ok(if verdict.findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            Ok(if verdict.findings.is_empty() {
+                ExitCode::SUCCESS
+            } else {
+                ExitCode::FAILURE
+            })
         }
         Command::Node(options) => {
             let filter = tracing_subscriber::EnvFilter::new("warn,picket_coordinator=info");
-            tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).with_writer(io::stderr).init();
+            tracing_subscriber::fmt()
+                .with_env_filter(filter)
+                .with_ansi(false)
+                .with_writer(io::stderr)
+                .init();
             tokio::runtime::Runtime::new()?.block_on(node::run(options))?;
             Ok(ExitCode::SUCCESS)
         }

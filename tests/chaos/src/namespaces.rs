@@ -37,9 +37,15 @@ fn ip(args: &[&str]) -> io::Result<String> {
 
 /// Removes the namespaces of runs that were killed before they could do so.
 fn remove_orphans() {
-    for entry in fs::read_dir(NETNS_DIR).into_iter().flatten().filter_map(Result::ok) {
+    for entry in fs::read_dir(NETNS_DIR)
+        .into_iter()
+        .flatten()
+        .filter_map(Result::ok)
+    {
         let name = entry.file_name().to_string_lossy().into_owned();
-        let run = name.strip_prefix(PREFIX).and_then(|rest| rest.split('-').next());
+        let run = name
+            .strip_prefix(PREFIX)
+            .and_then(|rest| rest.split('-').next());
         if run.is_some_and(|run| !Path::new("/proc").join(run).exists()) {
             let _ = ip(&["netns", "del", &name]);
         }
@@ -62,20 +68,43 @@ impl Namespaces {
     /// support for namespaces.
     pub fn make(nodes: u64) -> io::Result<Self> {
         remove_orphans();
-        let made = Self { run: std::process::id(), nodes, cut: BTreeSet::new() };
+        let made = Self {
+            run: std::process::id(),
+            nodes,
+            cut: BTreeSet::new(),
+        };
         let outside = made.name(OUTSIDE);
         ip(&["netns", "add", &outside])?;
         ip(&["-n", &outside, "link", "set", "lo", "up"])?;
         ip(&["-n", &outside, "link", "add", "hub", "type", "bridge"])?;
-        ip(&["-n", &outside, "addr", "add", &format!("{}/24", address(OUTSIDE)), "dev", "hub"])?;
+        ip(&[
+            "-n",
+            &outside,
+            "addr",
+            "add",
+            &format!("{}/24", address(OUTSIDE)),
+            "dev",
+            "hub",
+        ])?;
         ip(&["-n", &outside, "link", "set", "hub", "up"])?;
         for node in 1..=nodes {
             let (name, link) = (made.name(node), format!("wire{node}"));
             ip(&["netns", "add", &name])?;
             ip(&["-n", &name, "link", "set", "lo", "up"])?;
-            ip(&["-n", &outside, "link", "add", &link, "type", "veth", "peer", "name", "eth0", "netns", &name])?;
+            ip(&[
+                "-n", &outside, "link", "add", &link, "type", "veth", "peer", "name", "eth0",
+                "netns", &name,
+            ])?;
             ip(&["-n", &outside, "link", "set", &link, "master", "hub", "up"])?;
-            ip(&["-n", &name, "addr", "add", &format!("{}/24", address(node)), "dev", "eth0"])?;
+            ip(&[
+                "-n",
+                &name,
+                "addr",
+                "add",
+                &format!("{}/24", address(node)),
+                "dev",
+                "eth0",
+            ])?;
             ip(&["-n", &name, "link", "set", "eth0", "up"])?;
         }
         Ok(made)
@@ -108,7 +137,19 @@ impl Namespaces {
     pub fn cut(&mut self, links: &[(u64, u64)]) -> io::Result<()> {
         for (from, to) in links {
             let (name, to_address) = (self.name(*from), address(*to));
-            ip(&["-n", &name, "neigh", "replace", &to_address, "lladdr", UNUSED_MAC, "dev", Self::device(*from), "nud", "permanent"])?;
+            ip(&[
+                "-n",
+                &name,
+                "neigh",
+                "replace",
+                &to_address,
+                "lladdr",
+                UNUSED_MAC,
+                "dev",
+                Self::device(*from),
+                "nud",
+                "permanent",
+            ])?;
             self.cut.insert((*from, *to));
         }
         Ok(())
@@ -119,9 +160,22 @@ impl Namespaces {
     /// # Errors
     /// Returns the error of the `ip` command.
     pub fn heal_links(&mut self, links: &[(u64, u64)]) -> io::Result<()> {
-        for link in links.iter().filter(|link| self.cut.contains(link)).copied().collect::<Vec<_>>() {
+        for link in links
+            .iter()
+            .filter(|link| self.cut.contains(link))
+            .copied()
+            .collect::<Vec<_>>()
+        {
             let (from, to) = link;
-            ip(&["-n", &self.name(from), "neigh", "del", &address(to), "dev", Self::device(from)])?;
+            ip(&[
+                "-n",
+                &self.name(from),
+                "neigh",
+                "del",
+                &address(to),
+                "dev",
+                Self::device(from),
+            ])?;
             self.cut.remove(&link);
         }
         Ok(())

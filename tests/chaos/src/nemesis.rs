@@ -48,14 +48,22 @@ fn apply(group: &mut Group, scheduled: &ScheduledFault, node: u64) -> io::Result
             return Ok(Recovery::Start);
         }
         Fault::Blackout => {
-            group.ids().into_iter().try_for_each(|id| group.sigkill(id))?;
+            group
+                .ids()
+                .into_iter()
+                .try_for_each(|id| group.sigkill(id))?;
             return Ok(Recovery::Start);
         }
         Fault::Pause => {
             group.pause(node);
             return Ok(Recovery::Resume(node));
         }
-        Fault::Isolated => others.iter().copied().chain([outside]).flat_map(|other| between(node, other)).collect(),
+        Fault::Isolated => others
+            .iter()
+            .copied()
+            .chain([outside])
+            .flat_map(|other| between(node, other))
+            .collect(),
         Fault::Unheard => others.iter().map(|other| (node, *other)).collect(),
         Fault::Deaf => others.iter().map(|other| (*other, node)).collect(),
         Fault::Parted => between(node, others[scheduled.lasts_ms as usize % others.len()]).to_vec(),
@@ -68,7 +76,10 @@ fn apply(group: &mut Group, scheduled: &ScheduledFault, node: u64) -> io::Result
 fn undo(group: &mut Group, recovery: &Recovery) -> io::Result<()> {
     match recovery {
         // After a blackout, all nodes must be started.
-        Recovery::Start => group.ids().into_iter().try_for_each(|id| group.start_node(id)),
+        Recovery::Start => group
+            .ids()
+            .into_iter()
+            .try_for_each(|id| group.start_node(id)),
         Recovery::Resume(node) => {
             group.resume(*node);
             Ok(())
@@ -97,7 +108,9 @@ pub async fn inject_faults(
     let mut done = FaultSummary::default();
     let mut ahead = (0..).zip(schedule).peekable();
     loop {
-        let next_us = ahead.peek().map(|(_, scheduled)| began_us + scheduled.at_ms * 1_000);
+        let next_us = ahead
+            .peek()
+            .map(|(_, scheduled)| began_us + scheduled.at_ms * 1_000);
         let due = pending.first_key_value().map(|((at_us, _), _)| *at_us);
         match (next_us, due) {
             (_, Some(at_us)) if next_us.is_none_or(|next| at_us <= next) => {
@@ -107,9 +120,15 @@ pub async fn inject_faults(
                 }
             }
             (Some(at_us), _) => {
-                let Some((number, scheduled)) = ahead.next() else { continue };
+                let Some((number, scheduled)) = ahead.next() else {
+                    continue;
+                };
                 sleep_until(at_us).await;
-                let leader = status_client.status().await.ok().and_then(|status| status.leader);
+                let leader = status_client
+                    .status()
+                    .await
+                    .ok()
+                    .and_then(|status| status.leader);
                 if let Some(leader) = leader {
                     done.record_leader(leader);
                 }
@@ -117,10 +136,17 @@ pub async fn inject_faults(
                     Target::Leader => leader.unwrap_or(1),
                     Target::Node(node) => node,
                 };
-                println!("{:>6} ms: {:?} of node {node}", (clock::now_us() - began_us) / 1_000, scheduled.fault);
+                println!(
+                    "{:>6} ms: {:?} of node {node}",
+                    (clock::now_us() - began_us) / 1_000,
+                    scheduled.fault
+                );
                 let recovery = apply(group, scheduled, node)?;
                 *done.faults.entry(scheduled.fault).or_default() += 1;
-                pending.insert((clock::now_us() + scheduled.lasts_ms * 1_000, number), recovery);
+                pending.insert(
+                    (clock::now_us() + scheduled.lasts_ms * 1_000, number),
+                    recovery,
+                );
             }
             (None, None) => break,
             (None, Some(_)) => {}

@@ -30,7 +30,10 @@ pub struct NodeOptions {
 
 fn peer(text: &str) -> Result<(u64, String), String> {
     let (id, address) = text.split_once('=').ok_or("expected ID=HOST:PORT")?;
-    Ok((id.parse().map_err(|e| format!("{id}: {e}"))?, address.to_owned()))
+    Ok((
+        id.parse().map_err(|e| format!("{id}: {e}"))?,
+        address.to_owned(),
+    ))
 }
 
 /// Answers are stored for longer than a run, because every acknowledged command
@@ -43,7 +46,12 @@ pub const WAIT_TTL_MS: i64 = 2_000;
 /// The settings of all nodes in a run.
 #[must_use]
 pub fn settings() -> Settings {
-    Settings { demonstration: true, request_retention_ms: RETENTION_MS, wait_ttl_ms: WAIT_TTL_MS, ..Settings::default() }
+    Settings {
+        demonstration: true,
+        request_retention_ms: RETENTION_MS,
+        wait_ttl_ms: WAIT_TTL_MS,
+        ..Settings::default()
+    }
 }
 
 /// Serves until the process is killed or its parent has ended.
@@ -61,7 +69,11 @@ pub async fn run(options: NodeOptions) -> io::Result<()> {
         clock: Arc::new(clock::now),
         bootstrap: options.id == 1,
         // Low enough that snapshots and purges happen within a minute.
-        timers: RaftTimers { snapshot_every: 1_000, entries_kept: 200, ..RaftTimers::default() },
+        timers: RaftTimers {
+            snapshot_every: 1_000,
+            entries_kept: 200,
+            ..RaftTimers::default()
+        },
     };
     let node = serve(config).await.map_err(io::Error::other)?;
     let parent_gone = tokio::task::spawn_blocking(|| io::stdin().read(&mut [0]));

@@ -44,11 +44,22 @@ impl Register {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn fenced<T>(&self, client: u32, token: u64, at_us: u64, access: impl FnOnce(&mut Contents) -> T) -> Option<T> {
+    fn fenced<T>(
+        &self,
+        client: u32,
+        token: u64,
+        at_us: u64,
+        access: impl FnOnce(&mut Contents) -> T,
+    ) -> Option<T> {
         let mut contents = self.contents();
         if token < contents.highest {
             let highest = contents.highest;
-            contents.refused.push(Refused { token, client, highest, at_us });
+            contents.refused.push(Refused {
+                token,
+                client,
+                highest,
+                at_us,
+            });
             return None;
         }
         contents.highest = token;
@@ -65,7 +76,11 @@ impl Register {
     pub fn write(&self, client: u32, token: u64, value: u64, at_us: u64) -> bool {
         let written = self.fenced(client, token, at_us, |contents| {
             contents.value = value;
-            contents.taken.push(AcceptedWrite { token, client, value });
+            contents.taken.push(AcceptedWrite {
+                token,
+                client,
+                value,
+            });
         });
         written.is_some()
     }

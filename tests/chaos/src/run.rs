@@ -31,7 +31,8 @@ const LONG_TIMEOUT_MS: u64 = 40_000;
 /// Options of a run.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct RunOptions {
-    /// Seed for all random choices; random by default. Timing still differs between runs with the same seed.
+    /// Seed for all random choices; random by default. Timing still differs between runs with the
+    /// same seed.
     #[arg(long)]
     pub seed: Option<u64>,
     /// How long to inject faults.
@@ -61,7 +62,9 @@ pub async fn run(seed: u64, seconds: u64, namespaces: Option<Namespaces>) -> io:
     let ids = group.ids();
     let schedule = schedule::draw(seed, seconds, &ids, with_partitions);
     println!("seed {seed}: {} faults", schedule.len());
-    schedule.iter().for_each(|scheduled| println!("{scheduled}"));
+    schedule
+        .iter()
+        .for_each(|scheduled| println!("{scheduled}"));
     let result = run_schedule(&mut group, seed, seconds, &schedule).await;
     match &result {
         Ok(verdict) if verdict.findings.is_empty() => {}
@@ -70,25 +73,40 @@ pub async fn run(seed: u64, seconds: u64, namespaces: Option<Namespaces>) -> io:
     result
 }
 
-async fn run_schedule(group: &mut Group, seed: u64, seconds: u64, schedule: &[schedule::ScheduledFault]) -> io::Result<Verdict> {
+async fn run_schedule(
+    group: &mut Group,
+    seed: u64,
+    seconds: u64,
+    schedule: &[schedule::ScheduledFault],
+) -> io::Result<Verdict> {
     let ids = group.ids();
     wait_until_serving(group).await?;
-    let shared =
-        Arc::new(SharedState { registers: (0..REGISTERS).map(|_| Register::default()).collect(), closing: AtomicBool::new(false) });
+    let shared = Arc::new(SharedState {
+        registers: (0..REGISTERS).map(|_| Register::default()).collect(),
+        closing: AtomicBool::new(false),
+    });
     let until_us = clock::now_us() + seconds * 1_000_000;
     let mut writers = Vec::new();
     for number in 0..WRITERS {
         let mut order = ids.clone();
         order.rotate_left(number as usize % ids.len());
         let client = group.client(&principal(number), &order, CALL_MS)?;
-        writers.push(tokio::spawn(Writer::new(number, client, shared.clone(), seed).work()));
+        writers.push(tokio::spawn(
+            Writer::new(number, client, shared.clone(), seed).work(),
+        ));
     }
     let status_client = group.client(&operator(), &ids, 1_000)?;
     let done = nemesis::inject_faults(group, schedule, &status_client, until_us).await?;
-    println!("healed; faults {:?}; successive leaders {:?}", done.faults, done.leaders);
+    println!(
+        "healed; faults {:?}; successive leaders {:?}",
+        done.faults, done.leaders
+    );
     let mut findings = Vec::new();
     match wait_until_serving(group).await {
-        Ok(took) => println!("every node served {:.1} s after the healing", took.as_secs_f64()),
+        Ok(took) => println!(
+            "every node served {:.1} s after the healing",
+            took.as_secs_f64()
+        ),
         Err(error) => findings.push(format!("not healed: {error}")),
     }
     shared.closing.store(true, Ordering::Relaxed);
@@ -102,7 +120,9 @@ async fn run_schedule(group: &mut Group, seed: u64, seconds: u64, schedule: &[sc
     }
     group.heal()?;
     if let Err(error) = wait_until_serving(group).await {
-        findings.push(format!("the group did not recover after all nodes were killed: {error}"));
+        findings.push(format!(
+            "the group did not recover after all nodes were killed: {error}"
+        ));
     }
     let registers: Vec<_> = shared.registers.iter().map(Register::snapshot).collect();
     let mut verdict = verdict::of(&records, &registers);
@@ -134,18 +154,34 @@ pub async fn wait_until_serving(group: &Group) -> io::Result<Duration> {
         let left_us = (began_us + HEAL_DEADLINE_S * 1_000_000).saturating_sub(clock::now_us());
         let serving = async {
             let request_id = format!("serving-{id}-{began_us}");
-            client.submit(request_id.into(), Command::ForgetAnswers { requests: Vec::new() }).await?;
+            client
+                .submit(
+                    request_id.into(),
+                    Command::ForgetAnswers {
+                        requests: Vec::new(),
+                    },
+                )
+                .await?;
             client.status().await
         };
         let served = tokio::time::timeout(Duration::from_micros(left_us), serving).await;
-        served.map_err(|_| io::Error::other(format!("node {id} did not serve within {HEAL_DEADLINE_S} s")))?.map_err(io::Error::other)?;
+        served
+            .map_err(|_| {
+                io::Error::other(format!(
+                    "node {id} did not serve within {HEAL_DEADLINE_S} s"
+                ))
+            })?
+            .map_err(io::Error::other)?;
     }
     Ok(Duration::from_micros(clock::now_us() - began_us))
 }
 
 /// Sends every acknowledged command again under its id. The first answer must be repeated. If the
 /// command was lost, it would be applied again and answered differently.
-async fn resend_acknowledged(group: &Group, records: &[WriterRecord]) -> io::Result<(u64, Vec<String>)> {
+async fn resend_acknowledged(
+    group: &Group,
+    records: &[WriterRecord],
+) -> io::Result<(u64, Vec<String>)> {
     let mut asking = Vec::new();
     for (number, record) in records.iter().enumerate() {
         let mut order = group.ids();
@@ -164,15 +200,22 @@ async fn resend_acknowledged(group: &Group, records: &[WriterRecord]) -> io::Res
     Ok((asked, lost))
 }
 
-async fn resend_all(client: CoordinatorClient, acknowledged: Vec<crate::writer::AcknowledgedCommand>) -> (u64, Vec<String>) {
+async fn resend_all(
+    client: CoordinatorClient,
+    acknowledged: Vec<crate::writer::AcknowledgedCommand>,
+) -> (u64, Vec<String>) {
     let (mut asked, mut lost) = (0, Vec::new());
     for known in acknowledged {
         asked += 1;
-        match client.submit(known.request_id.as_str().into(), known.command.clone()).await {
+        match client
+            .submit(known.request_id.as_str().into(), known.command.clone())
+            .await
+        {
             Ok(answer) if answer == known.answer => {}
-            again => {
-                lost.push(format!("{} was lost: the first answer was {:?}, but a retry got {again:?}", known.request_id, known.answer))
-            }
+            again => lost.push(format!(
+                "{} was lost: the first answer was {:?}, but a retry got {again:?}",
+                known.request_id, known.answer
+            )),
         }
     }
     (asked, lost)
@@ -188,7 +231,11 @@ async fn broken_invariants(group: &Group) -> Vec<String> {
     let mut found = Vec::new();
     match client.status().await {
         Ok(status) => {
-            let broken: Vec<_> = status.violations.iter().filter(|(_, count)| **count > 0).collect();
+            let broken: Vec<_> = status
+                .violations
+                .iter()
+                .filter(|(_, count)| **count > 0)
+                .collect();
             if !broken.is_empty() {
                 found.push(format!("the coordinator itself counted {broken:?}"));
             }
@@ -196,12 +243,21 @@ async fn broken_invariants(group: &Group) -> Vec<String> {
         Err(error) => found.push(format!("no status: {error}")),
     }
     for number in 0..REGISTERS {
-        let command = Command::QueueLease { scopes: vec![scope(number)], ttl_ms: 1_000, priority: Default::default() };
+        let command = Command::QueueLease {
+            scopes: vec![scope(number)],
+            ttl_ms: 1_000,
+            priority: Default::default(),
+        };
         let until_us = clock::now_us() + HEAL_DEADLINE_S * 1_000_000;
         loop {
-            match client.submit(format!("last-{number}").into(), command.clone()).await {
+            match client
+                .submit(format!("last-{number}").into(), command.clone())
+                .await
+            {
                 Ok(Answer::Leased { .. }) => break,
-                Ok(Answer::Waiting { .. }) if clock::now_us() < until_us => tokio::time::sleep(Duration::from_millis(100)).await,
+                Ok(Answer::Waiting { .. }) if clock::now_us() < until_us => {
+                    tokio::time::sleep(Duration::from_millis(100)).await
+                }
                 other => {
                     found.push(format!("scope {number} was never released: {other:?}"));
                     break;

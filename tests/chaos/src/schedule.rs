@@ -35,13 +35,24 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub const ALL: [Self; 8] =
-        [Self::KillNine, Self::Pause, Self::Isolated, Self::Unheard, Self::Deaf, Self::Parted, Self::Unreachable, Self::Blackout];
+    pub const ALL: [Self; 8] = [
+        Self::KillNine,
+        Self::Pause,
+        Self::Isolated,
+        Self::Unheard,
+        Self::Deaf,
+        Self::Parted,
+        Self::Unreachable,
+        Self::Blackout,
+    ];
 
     /// Returns true if the fault needs links that can be cut.
     #[must_use]
     pub const fn is_partition(self) -> bool {
-        matches!(self, Self::Isolated | Self::Unheard | Self::Deaf | Self::Parted | Self::Unreachable)
+        matches!(
+            self,
+            Self::Isolated | Self::Unheard | Self::Deaf | Self::Parted | Self::Unreachable
+        )
     }
 }
 
@@ -57,7 +68,11 @@ pub struct ScheduledFault {
 
 impl fmt::Display for ScheduledFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:>6} ms: {:?} of {:?} for {} ms", self.at_ms, self.fault, self.target, self.lasts_ms)
+        write!(
+            f,
+            "{:>6} ms: {:?} of {:?} for {} ms",
+            self.at_ms, self.fault, self.target, self.lasts_ms
+        )
     }
 }
 
@@ -72,15 +87,26 @@ pub fn draw(seed: u64, seconds: u64, nodes: &[u64], with_partitions: bool) -> Ve
     // The last fault ends before the group is healed.
     while at_ms < seconds * 1_000 {
         if deck.is_empty() {
-            let usual = Fault::ALL.into_iter().filter(|fault| with_partitions || !fault.is_partition());
+            let usual = Fault::ALL
+                .into_iter()
+                .filter(|fault| with_partitions || !fault.is_partition());
             // Crashes and pauses are the most common faults in practice, so they are
             // drawn twice as often.
             deck = usual.chain([Fault::KillNine, Fault::Pause]).collect();
             deck.shuffle(&mut rng);
         }
         let Some(fault) = deck.pop() else { break };
-        let target = if rng.random_bool(0.6) { Target::Leader } else { Target::Node(nodes[rng.random_range(0..nodes.len())]) };
-        drawn.push(ScheduledFault { at_ms, lasts_ms: rng.random_range(300..4_000), fault, target });
+        let target = if rng.random_bool(0.6) {
+            Target::Leader
+        } else {
+            Target::Node(nodes[rng.random_range(0..nodes.len())])
+        };
+        drawn.push(ScheduledFault {
+            at_ms,
+            lasts_ms: rng.random_range(300..4_000),
+            fault,
+            target,
+        });
         at_ms += rng.random_range(600..3_500);
     }
     drawn

@@ -32,11 +32,33 @@ pub struct Verdict {
 
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { answered, unknown, granted, written, refused, late, steps, resent, findings } = self;
-        writeln!(f, "{answered} calls answered, {unknown} unknown, {granted} leases")?;
-        writeln!(f, "{written} writes accepted, {refused} stale accesses refused, {late} writes tried after the end of their lease")?;
-        writeln!(f, "{resent} acknowledged commands resent; an order was found in {steps} steps")?;
-        findings.iter().try_for_each(|finding| writeln!(f, "BROKEN: {finding}"))
+        let Self {
+            answered,
+            unknown,
+            granted,
+            written,
+            refused,
+            late,
+            steps,
+            resent,
+            findings,
+        } = self;
+        writeln!(
+            f,
+            "{answered} calls answered, {unknown} unknown, {granted} leases"
+        )?;
+        writeln!(
+            f,
+            "{written} writes accepted, {refused} stale accesses refused, {late} writes tried \
+             after the end of their lease"
+        )?;
+        writeln!(
+            f,
+            "{resent} acknowledged commands resent; an order was found in {steps} steps"
+        )?;
+        findings
+            .iter()
+            .try_for_each(|finding| writeln!(f, "BROKEN: {finding}"))
     }
 }
 
@@ -47,7 +69,12 @@ pub fn of(records: &[WriterRecord], registers: &[Contents]) -> Verdict {
     for record in records {
         verdict.late += record.late_writes;
         verdict.unknown += record.unknown;
-        verdict.findings.extend(record.unexpected.iter().map(|what| format!("unexpected answer: {what}")));
+        verdict.findings.extend(
+            record
+                .unexpected
+                .iter()
+                .map(|what| format!("unexpected answer: {what}")),
+        );
     }
     let mut by_scope: BTreeMap<usize, Vec<Operation>> = BTreeMap::new();
     for (scope, operation) in records.iter().flat_map(|record| &record.operations) {
@@ -60,14 +87,20 @@ pub fn of(records: &[WriterRecord], registers: &[Contents]) -> Verdict {
         verdict.findings.extend(tokens(scope, &granted));
         match linearize::search(operations) {
             SearchResult::Order { steps } => verdict.steps += steps,
-            SearchResult::None { placed, lock, stuck } => {
+            SearchResult::None {
+                placed,
+                lock,
+                stuck,
+            } => {
                 verdict.findings.push(format!(
-                    "scope {scope}: not linearizable; after {placed} calls, with {lock:?}, none of these can be next: {stuck:?}"
+                    "scope {scope}: not linearizable; after {placed} calls, with {lock:?}, none \
+                     of these can be next: {stuck:?}"
                 ));
             }
-            SearchResult::GaveUp => {
-                verdict.findings.push(format!("scope {scope}: the linearizability search gave up after {} steps", linearize::STEPS_MAX))
-            }
+            SearchResult::GaveUp => verdict.findings.push(format!(
+                "scope {scope}: the linearizability search gave up after {} steps",
+                linearize::STEPS_MAX
+            )),
         }
     }
     for (scope, contents) in registers.iter().enumerate() {
@@ -81,8 +114,15 @@ pub fn of(records: &[WriterRecord], registers: &[Contents]) -> Verdict {
 /// Returns the granted leases, sorted by token.
 fn granted(operations: &[Operation]) -> Vec<(u64, &Operation)> {
     let takes = operations.iter().filter(|o| o.asked == LockRequest::Take);
-    let mut granted: Vec<_> =
-        takes.filter_map(|o| if let LockResponse::Leased(token) = o.response { Some((token, o)) } else { None }).collect();
+    let mut granted: Vec<_> = takes
+        .filter_map(|o| {
+            if let LockResponse::Leased(token) = o.response {
+                Some((token, o))
+            } else {
+                None
+            }
+        })
+        .collect();
     granted.sort_by_key(|(token, _)| *token);
     granted
 }
@@ -95,10 +135,14 @@ fn tokens(scope: usize, granted: &[(u64, &Operation)]) -> Vec<String> {
     let mut began_us_max = 0;
     for (index, (token, operation)) in granted.iter().enumerate() {
         if index > 0 && granted[index - 1].0 == *token {
-            found.push(format!("scope {scope}: token {token} was granted twice (I2)"));
+            found.push(format!(
+                "scope {scope}: token {token} was granted twice (I2)"
+            ));
         }
         if operation.ended_us < began_us_max {
-            found.push(format!("scope {scope}: token {token} was known before a lower one was asked for (I2)"));
+            found.push(format!(
+                "scope {scope}: token {token} was known before a lower one was asked for (I2)"
+            ));
         }
         began_us_max = began_us_max.max(operation.began_us);
     }
@@ -112,22 +156,45 @@ fn register(scope: usize, contents: &Contents, records: &[WriterRecord]) -> Vec<
     let mut highest = 0;
     for (taken, expected) in contents.taken.iter().zip(1..) {
         if taken.token < highest {
-            found.push(format!("register {scope} accepted a write with token {} after one with {highest} (I3)", taken.token));
+            found.push(format!(
+                "register {scope} accepted a write with token {} after one with {highest} (I3)",
+                taken.token
+            ));
         }
         highest = taken.token.max(highest);
         let owner = records.get(taken.client as usize);
-        if !owner.is_some_and(|record| record.granted.iter().any(|g| g.scope == scope && g.token == taken.token)) {
-            found.push(format!("register {scope}: writer {} wrote with token {}, which is not its own", taken.client, taken.token));
+        if !owner.is_some_and(|record| {
+            record
+                .granted
+                .iter()
+                .any(|g| g.scope == scope && g.token == taken.token)
+        }) {
+            found.push(format!(
+                "register {scope}: writer {} wrote with token {}, which is not its own",
+                taken.client, taken.token
+            ));
         }
         if taken.value != expected {
-            found.push(format!("register {scope}: write {expected} has value {}: two writers held the lease at once (I1)", taken.value));
+            found.push(format!(
+                "register {scope}: write {expected} has value {}: two writers held the lease at \
+                 once (I1)",
+                taken.value
+            ));
         }
     }
     for refused in &contents.refused {
-        let live = records.get(refused.client as usize).into_iter().flat_map(|a| &a.granted);
-        let mut live = live.filter(|g| g.scope == scope && g.token == refused.token && g.holds_until_us > refused.at_us);
+        let live = records
+            .get(refused.client as usize)
+            .into_iter()
+            .flat_map(|a| &a.granted);
+        let mut live = live.filter(|g| {
+            g.scope == scope && g.token == refused.token && g.holds_until_us > refused.at_us
+        });
         if live.next().is_some() {
-            found.push(format!("register {scope}: {refused:?}, although its lease was active: another writer got a higher token (I1)"));
+            found.push(format!(
+                "register {scope}: {refused:?}, although its lease was active: another writer got \
+                 a higher token (I1)"
+            ));
         }
     }
     found

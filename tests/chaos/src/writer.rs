@@ -89,9 +89,21 @@ struct ActiveLease {
 impl Writer {
     /// Creates a writer with its own identity and random numbers.
     #[must_use]
-    pub fn new(number: u32, client: CoordinatorClient, shared: Arc<SharedState>, seed: u64) -> Self {
+    pub fn new(
+        number: u32,
+        client: CoordinatorClient,
+        shared: Arc<SharedState>,
+        seed: u64,
+    ) -> Self {
         let rng = ChaCha8Rng::seed_from_u64(seed ^ (u64::from(number) << 32));
-        Self { number, client, shared, rng, asked: 0, record: WriterRecord::default() }
+        Self {
+            number,
+            client,
+            shared,
+            rng,
+            asked: 0,
+            record: WriterRecord::default(),
+        }
     }
 
     async fn pause(&mut self, ms: std::ops::Range<u64>) {
@@ -120,12 +132,19 @@ impl Writer {
 
     fn record_call(&mut self, scopes: &[usize], operation: Operation) {
         self.record.unknown += u64::from(!operation.is_known());
-        self.record.operations.extend(scopes.iter().map(|scope| (*scope, operation)));
+        self.record
+            .operations
+            .extend(scopes.iter().map(|scope| (*scope, operation)));
     }
 
     fn acknowledge(&mut self, request_id: &str, command: &Command, answer: &Answer) {
-        let (request_id, command, answer) = (request_id.to_owned(), command.clone(), answer.clone());
-        self.record.acknowledged.push(AcknowledgedCommand { request_id, command, answer });
+        let (request_id, command, answer) =
+            (request_id.to_owned(), command.clone(), answer.clone());
+        self.record.acknowledged.push(AcknowledgedCommand {
+            request_id,
+            command,
+            answer,
+        });
     }
 
     const fn holds_from(began_us: u64, ttl_ms: u64) -> u64 {
@@ -135,12 +154,25 @@ impl Writer {
     async fn read_holder(&mut self) {
         let began_us = clock::now_us();
         // A failed read gives no information.
-        let Ok(status) = self.client.status().await else { return };
+        let Ok(status) = self.client.status().await else {
+            return;
+        };
         let ended_us = clock::now_us();
         for number in 0..self.shared.registers.len() {
-            let seen = status.leases.iter().find(|lease| lease.scope == scope(number)).map(|lease| lease.token.0);
+            let seen = status
+                .leases
+                .iter()
+                .find(|lease| lease.scope == scope(number))
+                .map(|lease| lease.token.0);
             let response = LockResponse::Seen(seen);
-            let operation = Operation { client: self.number, asked: LockRequest::Look, response, began_us, ended_us, holds_until_us: 0 };
+            let operation = Operation {
+                client: self.number,
+                asked: LockRequest::Look,
+                response,
+                began_us,
+                ended_us,
+                holds_until_us: 0,
+            };
             self.record_call(&[number], operation);
         }
     }
@@ -157,9 +189,15 @@ impl Writer {
         if self.rng.random_bool(0.15) && first + 1 < count {
             numbers.push(first + 1);
         }
-        let command = Command::AcquireLease { scopes: numbers.iter().map(|n| scope(*n)).collect(), ttl_ms: ttl_ms as i64 };
+        let command = Command::AcquireLease {
+            scopes: numbers.iter().map(|n| scope(*n)).collect(),
+            ttl_ms: ttl_ms as i64,
+        };
         let (began_us, request_id) = (clock::now_us(), self.next_id());
-        let answer = self.client.submit(request_id.as_str().into(), command.clone()).await;
+        let answer = self
+            .client
+            .submit(request_id.as_str().into(), command.clone())
+            .await;
         let holds_until_us = Self::holds_from(began_us, ttl_ms);
         let mut call = Operation {
             client: self.number,
@@ -170,7 +208,9 @@ impl Writer {
             holds_until_us,
         };
         match answer {
-            Ok(answer @ Answer::Leased { .. }) => self.leased(&numbers, call, ttl_ms, &request_id, &command, &answer),
+            Ok(answer @ Answer::Leased { .. }) => {
+                self.leased(&numbers, call, ttl_ms, &request_id, &command, &answer)
+            }
             Ok(answer) if is_refusal(&answer, LimitRule::TargetBusy) => {
                 // With two scopes, it is unknown which one was leased.
                 if numbers.len() == 1 {
@@ -181,7 +221,9 @@ impl Writer {
                 None
             }
             Ok(answer) => {
-                self.record.unexpected.push(format!("{request_id} {command:?}: {answer:?}"));
+                self.record
+                    .unexpected
+                    .push(format!("{request_id} {command:?}: {answer:?}"));
                 None
             }
             Err(_) => {
@@ -195,7 +237,11 @@ impl Writer {
     /// Polls with the same id until the lease is granted. Only for a single scope: a free scope can
     /// be reserved for a request that waits for two.
     async fn take_queued(&mut self, number: usize, ttl_ms: u64) -> Option<ActiveLease> {
-        let command = Command::QueueLease { scopes: vec![scope(number)], ttl_ms: ttl_ms as i64, priority: LeasePriority::Repair };
+        let command = Command::QueueLease {
+            scopes: vec![scope(number)],
+            ttl_ms: ttl_ms as i64,
+            priority: LeasePriority::Repair,
+        };
         let (began_us, request_id) = (clock::now_us(), self.next_id());
         // The lease was granted after this time. An earlier, unanswered call may have
         // been the one that took it.
@@ -211,27 +257,46 @@ impl Writer {
         let mut before_us = began_us;
         for _ in 0..QUEUE_POLLS_MAX {
             let asked_us = clock::now_us();
-            let answer = self.client.submit(request_id.as_str().into(), command.clone()).await;
+            let answer = self
+                .client
+                .submit(request_id.as_str().into(), command.clone())
+                .await;
             let ended_us = clock::now_us();
-            if ended_us.saturating_sub(before_us) > (node::WAIT_TTL_MS as u64).saturating_sub(SLACK_MS) * 1_000 {
+            if ended_us.saturating_sub(before_us)
+                > (node::WAIT_TTL_MS as u64).saturating_sub(SLACK_MS) * 1_000
+            {
                 // After such a long gap, a lease may have been granted and
                 // expired before this poll.
-                self.record_call(&[number], Operation { began_us: before_us, ..call });
+                self.record_call(
+                    &[number],
+                    Operation {
+                        began_us: before_us,
+                        ..call
+                    },
+                );
             }
             before_us = asked_us;
             match answer {
                 Ok(answer @ Answer::Leased { .. }) => {
-                    (call.ended_us, call.holds_until_us) = (ended_us, Self::holds_from(since_us, ttl_ms));
+                    (call.ended_us, call.holds_until_us) =
+                        (ended_us, Self::holds_from(since_us, ttl_ms));
                     return self.leased(&[number], call, ttl_ms, &request_id, &command, &answer);
                 }
                 Ok(Answer::Waiting { .. }) => {
                     since_us = asked_us;
                     // A place in the queue means that another lease is active.
-                    let held = Operation { response: LockResponse::Refused, began_us: asked_us, ended_us, ..call };
+                    let held = Operation {
+                        response: LockResponse::Refused,
+                        began_us: asked_us,
+                        ended_us,
+                        ..call
+                    };
                     self.record_call(&[number], held);
                 }
                 Ok(answer) => {
-                    self.record.unexpected.push(format!("{request_id} {command:?}: {answer:?}"));
+                    self.record
+                        .unexpected
+                        .push(format!("{request_id} {command:?}: {answer:?}"));
                     return None;
                 }
                 Err(_) if self.shared.closing.load(Ordering::Relaxed) => break,
@@ -253,14 +318,31 @@ impl Writer {
         command: &Command,
         answer: &Answer,
     ) -> Option<ActiveLease> {
-        let Answer::Leased { tokens, .. } = answer else { return None };
-        let tokens: Vec<_> = numbers.iter().filter_map(|n| Some((*n, tokens.get(&scope(*n))?.0))).collect();
+        let Answer::Leased { tokens, .. } = answer else {
+            return None;
+        };
+        let tokens: Vec<_> = numbers
+            .iter()
+            .filter_map(|n| Some((*n, tokens.get(&scope(*n))?.0)))
+            .collect();
         if tokens.len() != numbers.len() {
-            self.record.unexpected.push(format!("{request_id}: a token is missing in {answer:?}"));
+            self.record
+                .unexpected
+                .push(format!("{request_id}: a token is missing in {answer:?}"));
         }
         for (number, token) in &tokens {
-            self.record_call(&[*number], Operation { response: LockResponse::Leased(*token), ..call });
-            self.record.granted.push(GrantedLease { scope: *number, token: *token, holds_until_us: call.holds_until_us });
+            self.record_call(
+                &[*number],
+                Operation {
+                    response: LockResponse::Leased(*token),
+                    ..call
+                },
+            );
+            self.record.granted.push(GrantedLease {
+                scope: *number,
+                token: *token,
+                holds_until_us: call.holds_until_us,
+            });
         }
         self.acknowledge(request_id, command, answer);
         Some(ActiveLease { tokens, ttl_ms })
@@ -291,31 +373,58 @@ impl Writer {
         for (number, token) in &lease.tokens {
             let shared = self.shared.clone();
             let register = &shared.registers[*number];
-            let Some(value) = register.read(self.number, *token, clock::now_us()) else { continue };
+            let Some(value) = register.read(self.number, *token, clock::now_us()) else {
+                continue;
+            };
             self.pause(0..40).await;
             register.write(self.number, *token, value + 1, clock::now_us());
         }
     }
 
     async fn renew(&mut self, lease: &ActiveLease) {
-        let Some((number, token)) = lease.tokens.first().copied() else { return };
-        let command = Command::RenewLease { scope: scope(number), token: FencingToken(token), ttl_ms: lease.ttl_ms as i64 };
+        let Some((number, token)) = lease.tokens.first().copied() else {
+            return;
+        };
+        let command = Command::RenewLease {
+            scope: scope(number),
+            token: FencingToken(token),
+            ttl_ms: lease.ttl_ms as i64,
+        };
         let holds_until_us = Self::holds_from(clock::now_us(), lease.ttl_ms);
-        if self.renew_or_release(lease, LockRequest::Renew, command, holds_until_us).await {
-            let again = lease.tokens.iter().map(|(scope, token)| GrantedLease { scope: *scope, token: *token, holds_until_us });
+        if self
+            .renew_or_release(lease, LockRequest::Renew, command, holds_until_us)
+            .await
+        {
+            let again = lease.tokens.iter().map(|(scope, token)| GrantedLease {
+                scope: *scope,
+                token: *token,
+                holds_until_us,
+            });
             self.record.granted.extend(again);
         }
     }
 
     async fn release(&mut self, lease: &ActiveLease) {
-        let Some((number, token)) = lease.tokens.first().copied() else { return };
-        // Once the release is sent, the lease no longer counts as active, even if the release fails.
+        let Some((number, token)) = lease.tokens.first().copied() else {
+            return;
+        };
+        // Once the release is sent, the lease no longer counts as active, even if the release
+        // fails.
         let now_us = clock::now_us();
-        for granted in self.record.granted.iter_mut().filter(|g| lease.tokens.contains(&(g.scope, g.token))) {
+        for granted in self
+            .record
+            .granted
+            .iter_mut()
+            .filter(|g| lease.tokens.contains(&(g.scope, g.token)))
+        {
             granted.holds_until_us = granted.holds_until_us.min(now_us);
         }
-        let command = Command::ReleaseLease { scope: scope(number), token: FencingToken(token) };
-        self.renew_or_release(lease, LockRequest::Release, command, 0).await;
+        let command = Command::ReleaseLease {
+            scope: scope(number),
+            token: FencingToken(token),
+        };
+        self.renew_or_release(lease, LockRequest::Release, command, 0)
+            .await;
     }
 
     /// Renews or releases a lease, always with all of its scopes. Returns true on success.
@@ -327,24 +436,41 @@ impl Writer {
         holds_until_us: u64,
     ) -> bool {
         let (began_us, request_id) = (clock::now_us(), self.next_id());
-        let answer = self.client.submit(request_id.as_str().into(), command.clone()).await.ok();
-        let ended_us = if answer.is_some() { clock::now_us() } else { u64::MAX };
+        let answer = self
+            .client
+            .submit(request_id.as_str().into(), command.clone())
+            .await
+            .ok();
+        let ended_us = if answer.is_some() {
+            clock::now_us()
+        } else {
+            u64::MAX
+        };
         for (number, token) in &lease.tokens {
             let response = match &answer {
                 None => LockResponse::Unknown,
-                Some(Answer::Leased { tokens, .. }) => {
-                    tokens.get(&scope(*number)).map_or(LockResponse::Refused, |token| LockResponse::Leased(token.0))
-                }
+                Some(Answer::Leased { tokens, .. }) => tokens
+                    .get(&scope(*number))
+                    .map_or(LockResponse::Refused, |token| LockResponse::Leased(token.0)),
                 Some(Answer::Done) => LockResponse::Done,
                 Some(_) => LockResponse::Refused,
             };
-            let call = Operation { client: self.number, asked: asked(*token), response, began_us, ended_us, holds_until_us };
+            let call = Operation {
+                client: self.number,
+                asked: asked(*token),
+                response,
+                began_us,
+                ended_us,
+                holds_until_us,
+            };
             self.record_call(&[*number], call);
         }
         let Some(answer) = answer else { return false };
         let is_granted = matches!(answer, Answer::Leased { .. } | Answer::Done);
         if !is_granted && !is_refusal(&answer, LimitRule::NotAllowed) {
-            self.record.unexpected.push(format!("{request_id} {command:?}: {answer:?}"));
+            self.record
+                .unexpected
+                .push(format!("{request_id} {command:?}: {answer:?}"));
             return false;
         }
         self.acknowledge(&request_id, &command, &answer);

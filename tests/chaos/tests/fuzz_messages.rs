@@ -16,15 +16,20 @@ const NODE: u64 = 2;
 /// Decodes and validates a message. Returns true if it is accepted. A snapshot is validated as a
 /// whole, so a changed header is combined with a valid state and vice versa.
 fn is_accepted(kind: u8, body: &[u8], head: &[u8], state: &[u8]) -> bool {
-    let snapshot =
-        |head: &[u8], state: &[u8]| serde_json::from_slice(head).is_ok_and(|head| validate::snapshot(NODE, &head, state).is_ok());
+    let snapshot = |head: &[u8], state: &[u8]| {
+        serde_json::from_slice(head)
+            .is_ok_and(|head| validate::snapshot(NODE, &head, state).is_ok())
+    };
     match kind {
-        call_kind::APPEND => codec::append(body.to_vec().into()).is_ok_and(|request| validate::append(NODE, &request).is_ok()),
+        call_kind::APPEND => codec::append(body.to_vec().into())
+            .is_ok_and(|request| validate::append(NODE, &request).is_ok()),
         call_kind::VOTE | call_kind::PRE_VOTE => {
-            codec::decode_exact::<VoteRequest<TypeConfig>>(body).is_ok_and(|request| validate::candidate(NODE, &request).is_ok())
+            codec::decode_exact::<VoteRequest<TypeConfig>>(body)
+                .is_ok_and(|request| validate::candidate(NODE, &request).is_ok())
         }
         call_kind::TRANSFER_LEADER => {
-            codec::decode_exact::<TransferLeaderRequest<TypeConfig>>(body).is_ok_and(|request| validate::transfer(NODE, &request).is_ok())
+            codec::decode_exact::<TransferLeaderRequest<TypeConfig>>(body)
+                .is_ok_and(|request| validate::transfer(NODE, &request).is_ok())
         }
         call_kind::FORWARD => ForwardedCommand::read(&body.to_vec().into()).is_ok(),
         call_kind::SNAPSHOT_BEGIN => snapshot(body, state),
@@ -38,10 +43,23 @@ fn is_accepted(kind: u8, body: &[u8], head: &[u8], state: &[u8]) -> bool {
 fn mutated_node_messages_are_parsed_or_rejected() {
     let mut messages = fuzz::messages(NODE, 7);
     messages.retain(|message| !message.body.is_empty());
-    let body_of = |kind| messages.iter().find(|m| m.kind == kind).unwrap().body.clone();
-    let (head, state) = (body_of(call_kind::SNAPSHOT_BEGIN), body_of(call_kind::SNAPSHOT_CHUNK));
+    let body_of = |kind| {
+        messages
+            .iter()
+            .find(|m| m.kind == kind)
+            .unwrap()
+            .body
+            .clone()
+    };
+    let (head, state) = (
+        body_of(call_kind::SNAPSHOT_BEGIN),
+        body_of(call_kind::SNAPSHOT_CHUNK),
+    );
     for Message { kind, body } in &messages {
-        assert!(is_accepted(*kind, body, &head, &state), "a real message is refused: kind {kind}");
+        assert!(
+            is_accepted(*kind, body, &head, &state),
+            "a real message is refused: kind {kind}"
+        );
     }
     let seeds = fuzz::seeds();
     println!("seeds {seeds:?}, {INPUTS} inputs");
@@ -51,12 +69,23 @@ fn mutated_node_messages_are_parsed_or_rejected() {
         for _ in 0..INPUTS / seeds.len() as u64 {
             let Message { kind, body } = mutator.pick(&messages).clone();
             let other = mutator.pick(&messages).body.clone();
-            let bytes = if mutator.rng.random_bool(0.1) { mutator.garbage() } else { mutator.bytes(&body, &other) };
-            *if is_accepted(kind, &bytes, &head, &state) { &mut accepted } else { &mut refused } += 1;
+            let bytes = if mutator.rng.random_bool(0.1) {
+                mutator.garbage()
+            } else {
+                mutator.bytes(&body, &other)
+            };
+            *if is_accepted(kind, &bytes, &head, &state) {
+                &mut accepted
+            } else {
+                &mut refused
+            } += 1;
         }
     }
     let mb = fuzz::resident_mb(None).unwrap();
     println!("{accepted} accepted, {refused} refused, {mb} MB");
-    assert!(accepted > 1_000 && refused > 100_000, "{accepted} accepted, {refused} refused: too few to cover both cases");
+    assert!(
+        accepted > 1_000 && refused > 100_000,
+        "{accepted} accepted, {refused} refused: too few to cover both cases"
+    );
     assert!(mb < MEMORY_MAX_MB, "{mb} MB");
 }

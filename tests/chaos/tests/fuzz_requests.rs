@@ -45,14 +45,36 @@ async fn single_node(dir: &Path) -> Arc<Node> {
     let identity = Identity::read(&pki_dir, &Principal::Node(1)).unwrap();
     let data = dir.join("data");
     let log = DiskLog::open(&data).unwrap();
-    let machine = <Machine>::open(&data, picket_state_machine::Settings { request_retention_ms: 60_000, ..node::settings() }).unwrap();
+    let machine = <Machine>::open(
+        &data,
+        picket_state_machine::Settings {
+            request_retention_ms: 60_000,
+            ..node::settings()
+        },
+    )
+    .unwrap();
     let addresses = AddressBook::new(&BTreeMap::from([(1, "127.0.0.1:1".to_owned())])).unwrap();
     let peers = Peers::new(1, &identity, addresses, &machine.settings_digest()).unwrap();
     let config = Arc::new(RaftTimers::default().raft_config().unwrap());
-    let raft = openraft::Raft::new(1, config, peers.clone(), log, machine.clone()).await.unwrap();
-    raft.initialize(BTreeMap::from([(1, openraft::BasicNode::new("127.0.0.1:1"))])).await.unwrap();
+    let raft = openraft::Raft::new(1, config, peers.clone(), log, machine.clone())
+        .await
+        .unwrap();
+    raft.initialize(BTreeMap::from([(
+        1,
+        openraft::BasicNode::new("127.0.0.1:1"),
+    )]))
+    .await
+    .unwrap();
     let key = pki::signing_key(&pki_dir).unwrap();
-    Arc::new(Node::new(1, raft, machine, peers, key, "fuzzed".to_owned(), Arc::new(clock::now)))
+    Arc::new(Node::new(
+        1,
+        raft,
+        machine,
+        peers,
+        key,
+        "fuzzed".to_owned(),
+        Arc::new(clock::now),
+    ))
 }
 
 fn random_principal(mutator: &mut Mutator) -> Principal {
@@ -67,7 +89,11 @@ fn random_principal(mutator: &mut Mutator) -> Principal {
 }
 
 fn request(method: &str, uri: Uri, body: Vec<u8>, by: Principal) -> Request<Body> {
-    let mut request = Request::builder().method(method).uri(uri).body(Body::from(body)).unwrap();
+    let mut request = Request::builder()
+        .method(method)
+        .uri(uri)
+        .body(Body::from(body))
+        .unwrap();
     request.extensions_mut().insert(Caller(by));
     request
 }
@@ -76,7 +102,11 @@ fn request(method: &str, uri: Uri, body: Vec<u8>, by: Principal) -> Request<Body
 fn input(mutator: &mut Mutator, corpus: &[SampleRequest], n: u64) -> Request<Body> {
     let sample = mutator.pick(corpus).clone();
     let other = mutator.pick(corpus).request.clone();
-    let by = if mutator.rng.random_bool(0.8) { sample.by.clone() } else { random_principal(mutator) };
+    let by = if mutator.rng.random_bool(0.8) {
+        sample.by.clone()
+    } else {
+        random_principal(mutator)
+    };
     let mut message = sample.request;
     // Without a new id, the second use of each request would be a retry.
     message["request_id"] = Value::from(format!("f{n}"));
@@ -87,14 +117,21 @@ fn input(mutator: &mut Mutator, corpus: &[SampleRequest], n: u64) -> Request<Bod
             request("POST", submit, body, by)
         }
         70..85 => {
-            let body = mutator.bytes(&message.to_string().into_bytes(), &other.to_string().into_bytes());
+            let body = mutator.bytes(
+                &message.to_string().into_bytes(),
+                &other.to_string().into_bytes(),
+            );
             request("POST", submit, body, by)
         }
         85..92 => request("POST", submit, mutator.garbage(), by),
         _ => {
             let garbage = mutator.garbage();
-            let tail: String =
-                garbage.iter().take(60).map(|b| char::from(b'!' + b % 90)).filter(|c| !"#\"<>\\^`{|}".contains(*c)).collect();
+            let tail: String = garbage
+                .iter()
+                .take(60)
+                .map(|b| char::from(b'!' + b % 90))
+                .filter(|c| !"#\"<>\\^`{|}".contains(*c))
+                .collect();
             let number = mutator.rng.random::<u64>() >> mutator.rng.random_range(0..64);
             let path = match mutator.rng.random_range(0..5) {
                 0 => format!("/v1/watch?revision={number}&wait_ms=0"),
@@ -113,7 +150,9 @@ fn input(mutator: &mut Mutator, corpus: &[SampleRequest], n: u64) -> Request<Bod
 /// Sends a request and counts the answer by status. Status 500 means a bug and fails the test.
 async fn send(router: axum::Router, request: Request<Body>, answers: &[AtomicU64; 600]) {
     let what = format!("{} {}", request.method(), request.uri());
-    let answer = tokio::time::timeout(ANSWER_DEADLINE, router.oneshot(request)).await.unwrap_or_else(|_| panic!("no answer: {what}"));
+    let answer = tokio::time::timeout(ANSWER_DEADLINE, router.oneshot(request))
+        .await
+        .unwrap_or_else(|_| panic!("no answer: {what}"));
     let answer = answer.unwrap();
     let status = answer.status().as_u16();
     let body = answer.into_body().collect().await.unwrap().to_bytes();
@@ -131,7 +170,10 @@ async fn fuzzed_requests_cause_no_panic_or_memory_leak() {
     let router = api::router(node.clone());
     let corpus = Arc::new(fuzz::requests());
     let answers: Arc<[AtomicU64; 600]> = Arc::new(std::array::from_fn(|_| AtomicU64::new(0)));
-    let count: u64 = std::env::var("PICKET_FUZZ_INPUTS").ok().and_then(|text| text.parse().ok()).unwrap_or(INPUTS);
+    let count: u64 = std::env::var("PICKET_FUZZ_INPUTS")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(INPUTS);
     let seeds = fuzz::seeds();
     println!("seeds {seeds:?}, {count} inputs");
     let begun = Instant::now();
@@ -158,45 +200,73 @@ async fn fuzzed_requests_cause_no_panic_or_memory_leak() {
             }
         }
         let mb = fuzz::resident_mb(None).unwrap();
-        println!("seed {seed}: {mb} MB after {:.0} s", begun.elapsed().as_secs_f64());
+        println!(
+            "seed {seed}: {mb} MB after {:.0} s",
+            begun.elapsed().as_secs_f64()
+        );
         assert_eq!(panics.recorded(), Vec::<String>::new(), "seed {seed}");
         assert!(mb < MEMORY_MAX_MB, "seed {seed}: {mb} MB");
         if round + 1 == seeds.len() / 2 {
             half_mb = Some(mb);
         }
         if let Some(half_mb) = half_mb {
-            assert!(mb < half_mb + GROWTH_MAX_MB, "seed {seed}: {mb} MB, {half_mb} MB half-way");
+            assert!(
+                mb < half_mb + GROWTH_MAX_MB,
+                "seed {seed}: {mb} MB, {half_mb} MB half-way"
+            );
         }
     }
-    let answered: BTreeMap<usize, u64> =
-        answers.iter().enumerate().map(|(status, n)| (status, n.load(Ordering::Relaxed))).filter(|(_, n)| *n > 0).collect();
+    let answered: BTreeMap<usize, u64> = answers
+        .iter()
+        .enumerate()
+        .map(|(status, n)| (status, n.load(Ordering::Relaxed)))
+        .filter(|(_, n)| *n > 0)
+        .collect();
     println!(
         "{:.0} s, {} entries, answers by status {answered:?}",
         begun.elapsed().as_secs_f64(),
         node.machine.read_at(|_, last| last.map_or(0, |l| l.index))
     );
-    assert!(node.raft.metrics().borrow_watched().running_state.is_ok(), "Raft ended");
+    assert!(
+        node.raft.metrics().borrow_watched().running_state.is_ok(),
+        "Raft ended"
+    );
     assert_serves(&router, u64::MAX).await;
     // Check that many inputs reached the state machine and many others were refused before it.
-    assert!(answered.get(&200).is_some_and(|n| *n > count / 20) && answered.get(&400).is_some_and(|n| *n > count / 20), "{answered:?}");
+    assert!(
+        answered.get(&200).is_some_and(|n| *n > count / 20)
+            && answered.get(&400).is_some_and(|n| *n > count / 20),
+        "{answered:?}"
+    );
     assert_eq!(panics.recorded(), Vec::<String>::new());
 }
 
 /// Checks that valid requests of another client are still served.
 async fn assert_serves(router: &axum::Router, n: u64) {
     tokio::time::sleep(Duration::from_millis(50)).await;
-    let text = format!(r#"{{"request_id":"good-{n}","command":{{"command":"forget_answers","requests":[]}}}}"#);
-    for (method, path, body) in [("POST", "/v1/submit", text.into_bytes()), ("GET", "/v1/status", Vec::new())] {
+    let text = format!(
+        r#"{{"request_id":"good-{n}","command":{{"command":"forget_answers","requests":[]}}}}"#
+    );
+    for (method, path, body) in [
+        ("POST", "/v1/submit", text.into_bytes()),
+        ("GET", "/v1/status", Vec::new()),
+    ] {
         let by = Principal::Human("good".into());
         let until = Instant::now() + ANSWER_DEADLINE;
         loop {
             let asked = request(method, Uri::from_static(path), body.clone(), by.clone());
-            let answer = tokio::time::timeout(ANSWER_DEADLINE, router.clone().oneshot(asked)).await.expect("served").unwrap();
+            let answer = tokio::time::timeout(ANSWER_DEADLINE, router.clone().oneshot(asked))
+                .await
+                .expect("served")
+                .unwrap();
             let status = answer.status().as_u16();
             if status == 200 {
                 break;
             }
-            assert!([429, 503, 504].contains(&status) && Instant::now() < until, "{path}: {status}");
+            assert!(
+                [429, 503, 504].contains(&status) && Instant::now() < until,
+                "{path}: {status}"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

@@ -38,8 +38,16 @@ const LISTEN: Duration = Duration::from_millis(40);
 const NODE: u64 = 2;
 
 /// ALPN protocols offered in the handshake. The last two are unknown to the node.
-const PROTOCOLS: &[&[&[u8]]] =
-    &[&[b"http/1.1"], &[b"h2"], &[b"picket-raft/1"], &[client::ALPN], &[], &[b"h2", b"http/1.1"], &[b"picket"], &[b"\x00\xff"]];
+const PROTOCOLS: &[&[&[u8]]] = &[
+    &[b"http/1.1"],
+    &[b"h2"],
+    &[b"picket-raft/1"],
+    &[client::ALPN],
+    &[],
+    &[b"h2", b"http/1.1"],
+    &[b"picket"],
+    &[b"\x00\xff"],
+];
 
 /// Builds the start of an HTTP/2 connection: preface, settings, and a HEADERS frame with the path.
 fn http2(path: &[u8]) -> Vec<u8> {
@@ -55,14 +63,22 @@ fn http2(path: &[u8]) -> Vec<u8> {
 
 fn http1(sample: &SampleRequest, path: &str) -> Vec<u8> {
     let body = sample.request.to_string();
-    let head =
-        format!("POST {path} HTTP/1.1\r\nhost: node-1.picket\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n", body.len());
+    let head = format!(
+        "POST {path} HTTP/1.1\r\nhost: node-1.picket\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n",
+        body.len()
+    );
     [head.into_bytes(), body.into_bytes()].concat()
 }
 
 /// Builds input to send above TLS.
 fn client_input(mutator: &mut Mutator, corpus: &[SampleRequest]) -> Vec<u8> {
-    let path = *mutator.pick(&["/v1/submit", "/v1/status", "/v1/watch?revision=0&wait_ms=1", "/v1/entries", "/healthz"]);
+    let path = *mutator.pick(&[
+        "/v1/submit",
+        "/v1/status",
+        "/v1/watch?revision=0&wait_ms=1",
+        "/v1/entries",
+        "/healthz",
+    ]);
     let sample = mutator.pick(corpus).clone();
     let other = http1(mutator.pick(corpus), path);
     match mutator.rng.random_range(0..10) {
@@ -72,7 +88,8 @@ fn client_input(mutator: &mut Mutator, corpus: &[SampleRequest]) -> Vec<u8> {
         }
         3..5 => {
             let request = SampleRequest {
-                request: serde_json::from_slice(&mutator.json(&sample.request, &sample.request)).unwrap_or_default(),
+                request: serde_json::from_slice(&mutator.json(&sample.request, &sample.request))
+                    .unwrap_or_default(),
                 ..sample
             };
             http1(&request, path)
@@ -88,8 +105,16 @@ fn client_input(mutator: &mut Mutator, corpus: &[SampleRequest]) -> Vec<u8> {
 
 /// Builds a command frame, often a mutated one.
 fn command_frame(mutator: &mut Mutator, sample: &SampleRequest) -> Vec<u8> {
-    let body = if mutator.rng.random_bool(0.3) { mutator.garbage() } else { mutator.json(&sample.request, &sample.request) };
-    let kind = if mutator.rng.random_bool(0.8) { client::call_kind::SUBMIT } else { mutator.rng.random() };
+    let body = if mutator.rng.random_bool(0.3) {
+        mutator.garbage()
+    } else {
+        mutator.json(&sample.request, &sample.request)
+    };
+    let kind = if mutator.rng.random_bool(0.8) {
+        client::call_kind::SUBMIT
+    } else {
+        mutator.rng.random()
+    };
     let mut frame = fuzz::frame(mutator.rng.random(), kind, &body);
     if mutator.rng.random_bool(0.2) {
         frame[..4].copy_from_slice(&mutator.rng.random::<u32>().to_le_bytes());
@@ -105,10 +130,22 @@ fn as_node(mutator: &mut Mutator, settings: &str, to: u64) -> Vec<u8> {
     for call in 1..mutator.rng.random_range(2..8) {
         let Message { kind, body } = mutator.pick(&known).clone();
         let other = mutator.pick(&known).body.clone();
-        let body = if mutator.rng.random_bool(0.2) { mutator.garbage() } else { mutator.bytes(&body, &other) };
-        let kind = if mutator.rng.random_bool(0.1) { mutator.rng.random() } else { kind };
+        let body = if mutator.rng.random_bool(0.2) {
+            mutator.garbage()
+        } else {
+            mutator.bytes(&body, &other)
+        };
+        let kind = if mutator.rng.random_bool(0.1) {
+            mutator.rng.random()
+        } else {
+            kind
+        };
         let frame = fuzz::frame(call, kind, &body);
-        bytes.extend(if mutator.rng.random_bool(0.1) { mutator.bytes(&frame, &body) } else { frame });
+        bytes.extend(if mutator.rng.random_bool(0.1) {
+            mutator.bytes(&frame, &body)
+        } else {
+            frame
+        });
     }
     bytes
 }
@@ -116,11 +153,16 @@ fn as_node(mutator: &mut Mutator, settings: &str, to: u64) -> Vec<u8> {
 /// Returns the settings digest that the nodes of this group expect in a greeting.
 fn settings_digest() -> String {
     let dir = tempfile::tempdir().unwrap();
-    <Machine>::open(dir.path(), node::settings()).unwrap().settings_digest()
+    <Machine>::open(dir.path(), node::settings())
+        .unwrap()
+        .settings_digest()
 }
 
 /// Sends bytes and waits briefly for an answer.
-async fn send(stream: &mut (impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin), bytes: &[u8]) {
+async fn send(
+    stream: &mut (impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin),
+    bytes: &[u8],
+) {
     // The node may close the connection at any point.
     if stream.write_all(bytes).await.is_ok() && stream.flush().await.is_ok() {
         let mut answer = [0; 4096];
@@ -142,28 +184,49 @@ impl Fuzzer {
         let mut callers = Vec::new();
         for principal in identities {
             for protocols in PROTOCOLS {
-                let mut config = Identity::read(&group.pki(), principal).unwrap().client().unwrap();
+                let mut config = Identity::read(&group.pki(), principal)
+                    .unwrap()
+                    .client()
+                    .unwrap();
                 config.alpn_protocols = protocols.iter().map(|p| p.to_vec()).collect();
                 callers.push(Arc::new(config));
             }
         }
-        let mut config = Identity::read(&group.pki(), &Principal::Node(NODE)).unwrap().client().unwrap();
+        let mut config = Identity::read(&group.pki(), &Principal::Node(NODE))
+            .unwrap()
+            .client()
+            .unwrap();
         config.alpn_protocols = vec![ALPN.to_vec()];
         let (as_node, settings) = (Arc::new(config), settings_digest());
-        Self { address: group.address(node).to_owned(), callers, corpus: fuzz::requests(), node, as_node, settings }
+        Self {
+            address: group.address(node).to_owned(),
+            callers,
+            corpus: fuzz::requests(),
+            node,
+            as_node,
+            settings,
+        }
     }
 
     async fn connect(&self) -> Option<TcpStream> {
-        tokio::time::timeout(Duration::from_secs(5), TcpStream::connect(&self.address)).await.ok()?.ok()
+        tokio::time::timeout(Duration::from_secs(5), TcpStream::connect(&self.address))
+            .await
+            .ok()?
+            .ok()
     }
 
     /// Sends input below TLS.
     async fn fuzz_below_tls(&self, mutator: &mut Mutator) {
-        let Some(mut stream) = self.connect().await else { return };
+        let Some(mut stream) = self.connect().await else {
+            return;
+        };
         let name = ServerName::try_from("node-1.picket").unwrap();
         let mut hello = Vec::new();
         let config = mutator.pick(&self.callers).clone();
-        rustls::ClientConnection::new(config, name).unwrap().write_tls(&mut hello).unwrap();
+        rustls::ClientConnection::new(config, name)
+            .unwrap()
+            .write_tls(&mut hello)
+            .unwrap();
         let bytes = match mutator.rng.random_range(0..4) {
             0 => mutator.garbage(),
             1 => http1(mutator.pick(&self.corpus), "/v1/submit"),
@@ -177,13 +240,22 @@ impl Fuzzer {
 
     /// Sends input above TLS, as a random client or as a node.
     async fn fuzz_above_tls(&self, mutator: &mut Mutator) {
-        let Some(stream) = self.connect().await else { return };
+        let Some(stream) = self.connect().await else {
+            return;
+        };
         let is_node = mutator.rng.random_bool(0.4);
-        let config = if is_node { self.as_node.clone() } else { mutator.pick(&self.callers).clone() };
+        let config = if is_node {
+            self.as_node.clone()
+        } else {
+            mutator.pick(&self.callers).clone()
+        };
         let speaks_frames = config.alpn_protocols == [client::ALPN];
         let name = ServerName::try_from("localhost").unwrap();
         let connecting = TlsConnector::from(config).connect(name, stream);
-        let Ok(Ok(mut stream)) = tokio::time::timeout(Duration::from_secs(10), connecting).await else { return };
+        let Ok(Ok(mut stream)) = tokio::time::timeout(Duration::from_secs(10), connecting).await
+        else {
+            return;
+        };
         for _ in 0..mutator.rng.random_range(1..3) {
             let bytes = match () {
                 () if is_node => as_node(mutator, &self.settings, self.node),
@@ -201,11 +273,25 @@ impl Fuzzer {
 /// Sends valid requests during the test. Returns how many were served and the longest response
 /// time.
 async fn send_valid_requests(group: &Group, until: &AtomicBool) -> (u64, Duration) {
-    let client = group.client(&operator(), &group.ids(), ANSWER_DEADLINE.as_millis() as u64).unwrap();
+    let client = group
+        .client(
+            &operator(),
+            &group.ids(),
+            ANSWER_DEADLINE.as_millis() as u64,
+        )
+        .unwrap();
     let (mut served, mut longest) = (0, Duration::ZERO);
     while !until.load(Ordering::Relaxed) {
         let begun = Instant::now();
-        client.submit(format!("good-{served}").into(), Command::ForgetAnswers { requests: Vec::new() }).await.unwrap();
+        client
+            .submit(
+                format!("good-{served}").into(),
+                Command::ForgetAnswers {
+                    requests: Vec::new(),
+                },
+            )
+            .await
+            .unwrap();
         client.status().await.unwrap();
         longest = longest.max(begun.elapsed());
         served += 1;
@@ -215,7 +301,11 @@ async fn send_valid_requests(group: &Group, until: &AtomicBool) -> (u64, Duratio
 }
 
 fn resident(group: &Group) -> Vec<u64> {
-    group.ids().into_iter().map(|id| fuzz::resident_mb(group.process(id)).expect("the process is running")).collect()
+    group
+        .ids()
+        .into_iter()
+        .map(|id| fuzz::resident_mb(group.process(id)).expect("the process is running"))
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -226,10 +316,15 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
     let mut group = Group::start(program, &callers, None).unwrap();
     wait_until_serving(&group).await.unwrap();
     let seeds = fuzz::seeds();
-    let count: u64 = std::env::var("PICKET_FUZZ_INPUTS").ok().and_then(|text| text.parse().ok()).unwrap_or(INPUTS);
+    let count: u64 = std::env::var("PICKET_FUZZ_INPUTS")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(INPUTS);
     println!("seeds {seeds:?}, {count} inputs");
     let per_caller = count / seeds.len() as u64 / CALLERS;
-    let fuzzers: Vec<_> = [1, 3].map(|node| Arc::new(Fuzzer::of(&group, node, &identities))).into();
+    let fuzzers: Vec<_> = [1, 3]
+        .map(|node| Arc::new(Fuzzer::of(&group, node, &identities)))
+        .into();
     let mut silent = Vec::new();
     for n in 0..SILENT {
         silent.extend(fuzzers[n % fuzzers.len()].connect().await);
@@ -245,7 +340,11 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
                 let mut mutator = Mutator::new(seed ^ (caller << 48));
                 running.spawn(async move {
                     for n in 0..per_caller {
-                        if n % 3 == 0 { fuzzer.fuzz_below_tls(&mut mutator).await } else { fuzzer.fuzz_above_tls(&mut mutator).await }
+                        if n % 3 == 0 {
+                            fuzzer.fuzz_below_tls(&mut mutator).await
+                        } else {
+                            fuzzer.fuzz_above_tls(&mut mutator).await
+                        }
                     }
                 });
             }
@@ -253,20 +352,34 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
                 ended.unwrap();
             }
             let now = resident(&group);
-            println!("seed {seed}: {now:?} MB after {:.0} s", begun.elapsed().as_secs_f64());
+            println!(
+                "seed {seed}: {now:?} MB after {:.0} s",
+                begun.elapsed().as_secs_f64()
+            );
             let before = after_first.get_or_insert_with(|| now.clone());
             for (mb, before) in now.iter().zip(before.iter()) {
-                assert!(*mb < *before + GROWTH_MAX_MB, "seed {seed}: {now:?} MB, {before} MB after the first");
+                assert!(
+                    *mb < *before + GROWTH_MAX_MB,
+                    "seed {seed}: {now:?} MB, {before} MB after the first"
+                );
             }
         }
         done.store(true, Ordering::Relaxed);
     };
     let ((), (served, longest)) = tokio::join!(fuzzing, send_valid_requests(&group, &done));
-    println!("{served} valid calls served meanwhile, the longest took {:.1} s", longest.as_secs_f64());
+    println!(
+        "{served} valid calls served meanwhile, the longest took {:.1} s",
+        longest.as_secs_f64()
+    );
     assert!(served > 20, "{served}");
     drop(silent);
     wait_until_serving(&group).await.unwrap();
     group.heal().unwrap();
-    assert_eq!(group.unexpected_exits, Vec::<String>::new(), "{}", group.log_tails());
+    assert_eq!(
+        group.unexpected_exits,
+        Vec::<String>::new(),
+        "{}",
+        group.log_tails()
+    );
     assert_eq!(group.panics(), Vec::<String>::new());
 }

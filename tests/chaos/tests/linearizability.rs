@@ -9,21 +9,56 @@ use rand_chacha::ChaCha8Rng;
 
 /// Builds a call from `began_us` to `ended_us` (or without an end). A lease that it grants is
 /// valid until `holds_until_us`.
-fn call(asked: LockRequest, response: LockResponse, began_us: u64, ended_us: u64, holds_until_us: u64) -> Operation {
-    let ended_us = if response == LockResponse::Unknown { u64::MAX } else { ended_us };
-    Operation { client: 1, asked, response, began_us, ended_us, holds_until_us }
+fn call(
+    asked: LockRequest,
+    response: LockResponse,
+    began_us: u64,
+    ended_us: u64,
+    holds_until_us: u64,
+) -> Operation {
+    let ended_us = if response == LockResponse::Unknown {
+        u64::MAX
+    } else {
+        ended_us
+    };
+    Operation {
+        client: 1,
+        asked,
+        response,
+        began_us,
+        ended_us,
+        holds_until_us,
+    }
 }
 
 fn take(token: u64, began_us: u64, ended_us: u64) -> Operation {
-    call(LockRequest::Take, LockResponse::Leased(token), began_us, ended_us, began_us + 1_000)
+    call(
+        LockRequest::Take,
+        LockResponse::Leased(token),
+        began_us,
+        ended_us,
+        began_us + 1_000,
+    )
 }
 
 fn release(token: u64, began_us: u64, ended_us: u64) -> Operation {
-    call(LockRequest::Release(token), LockResponse::Done, began_us, ended_us, 0)
+    call(
+        LockRequest::Release(token),
+        LockResponse::Done,
+        began_us,
+        ended_us,
+        0,
+    )
 }
 
 fn read_holder(seen: Option<u64>, began_us: u64, ended_us: u64) -> Operation {
-    call(LockRequest::Look, LockResponse::Seen(seen), began_us, ended_us, 0)
+    call(
+        LockRequest::Look,
+        LockResponse::Seen(seen),
+        began_us,
+        ended_us,
+        0,
+    )
 }
 
 fn is_linearizable(operations: &[Operation]) -> bool {
@@ -40,37 +75,102 @@ fn accepts_linearizable_histories() {
     let unknown = |asked, began, until| call(asked, LockResponse::Unknown, began, 0, until);
     for (why, history) in [
         ("nothing happened", vec![]),
-        ("one after the other", vec![take(1, 0, 10), release(1, 20, 30), take(2, 40, 50), read_holder(Some(2), 60, 70)]),
-        ("refused while another has it", vec![take(1, 0, 10), refused(5, 8), read_holder(Some(1), 20, 30), refused(40, 50)]),
-        ("concurrent calls", vec![take(1, 0, 100), release(1, 110, 200), take(2, 0, 300), read_holder(None, 105, 290)]),
+        (
+            "one after the other",
+            vec![
+                take(1, 0, 10),
+                release(1, 20, 30),
+                take(2, 40, 50),
+                read_holder(Some(2), 60, 70),
+            ],
+        ),
+        (
+            "refused while another has it",
+            vec![
+                take(1, 0, 10),
+                refused(5, 8),
+                read_holder(Some(1), 20, 30),
+                refused(40, 50),
+            ],
+        ),
+        (
+            "concurrent calls",
+            vec![
+                take(1, 0, 100),
+                release(1, 110, 200),
+                take(2, 0, 300),
+                read_holder(None, 105, 290),
+            ],
+        ),
         (
             "the lease expired",
-            vec![take(1, 0, 10), take(2, 990, 1_001), call(LockRequest::Renew(1), LockResponse::Refused, 1_002, 1_003, 0)],
+            vec![
+                take(1, 0, 10),
+                take(2, 990, 1_001),
+                call(
+                    LockRequest::Renew(1),
+                    LockResponse::Refused,
+                    1_002,
+                    1_003,
+                    0,
+                ),
+            ],
         ),
         (
             "a renewal held it longer",
             vec![
                 take(1, 0, 10),
-                call(LockRequest::Renew(1), LockResponse::Leased(1), 900, 910, 1_900),
+                call(
+                    LockRequest::Renew(1),
+                    LockResponse::Leased(1),
+                    900,
+                    910,
+                    1_900,
+                ),
                 refused(1_500, 1_510),
                 take(2, 1_890, 1_901),
             ],
         ),
-        ("a take without an answer explains the refusal", vec![unknown(LockRequest::Take, 0, 1_000), refused(50, 60), take(7, 990, 1_010)]),
+        (
+            "a take without an answer explains the refusal",
+            vec![
+                unknown(LockRequest::Take, 0, 1_000),
+                refused(50, 60),
+                take(7, 990, 1_010),
+            ],
+        ),
         (
             "an unanswered take explains a read",
-            vec![unknown(LockRequest::Take, 0, 1_000), read_holder(Some(3), 50, 60), read_holder(None, 1_000, 1_010)],
+            vec![
+                unknown(LockRequest::Take, 0, 1_000),
+                read_holder(Some(3), 50, 60),
+                read_holder(None, 1_000, 1_010),
+            ],
         ),
         (
             "a release without an answer came late",
-            vec![take(1, 0, 10), unknown(LockRequest::Release(1), 20, 0), read_holder(Some(1), 100, 110), take(2, 200, 210)],
+            vec![
+                take(1, 0, 10),
+                unknown(LockRequest::Release(1), 20, 0),
+                read_holder(Some(1), 100, 110),
+                take(2, 200, 210),
+            ],
         ),
         (
             "an unanswered release never arrived",
-            vec![take(1, 0, 10), unknown(LockRequest::Release(1), 20, 0), read_holder(Some(1), 100, 110), read_holder(Some(1), 900, 910)],
+            vec![
+                take(1, 0, 10),
+                unknown(LockRequest::Release(1), 20, 0),
+                read_holder(Some(1), 100, 110),
+                read_holder(Some(1), 900, 910),
+            ],
         ),
     ] {
-        assert!(is_linearizable(&history), "{why}: {:?}", search(history.clone()));
+        assert!(
+            is_linearizable(&history),
+            "{why}: {:?}",
+            search(history.clone())
+        );
     }
 }
 
@@ -78,27 +178,101 @@ fn accepts_linearizable_histories() {
 fn rejects_invalid_histories() {
     for (why, history) in [
         ("two holders at once", vec![take(1, 0, 10), take(2, 20, 30)]),
-        ("a duplicate token", vec![take(1, 0, 10), release(1, 20, 30), take(1, 40, 50)]),
-        ("a decreasing token", vec![take(2, 0, 10), release(2, 20, 30), take(1, 40, 50)]),
-        ("a lease was cut short", vec![take(1, 0, 10), read_holder(None, 500, 510)]),
+        (
+            "a duplicate token",
+            vec![take(1, 0, 10), release(1, 20, 30), take(1, 40, 50)],
+        ),
+        (
+            "a decreasing token",
+            vec![take(2, 0, 10), release(2, 20, 30), take(1, 40, 50)],
+        ),
+        (
+            "a lease was cut short",
+            vec![take(1, 0, 10), read_holder(None, 500, 510)],
+        ),
         (
             "a renewal was forgotten",
-            vec![take(1, 0, 10), call(LockRequest::Renew(1), LockResponse::Leased(1), 900, 910, 1_900), take(2, 1_500, 1_510)],
+            vec![
+                take(1, 0, 10),
+                call(
+                    LockRequest::Renew(1),
+                    LockResponse::Leased(1),
+                    900,
+                    910,
+                    1_900,
+                ),
+                take(2, 1_500, 1_510),
+            ],
         ),
-        ("a release was forgotten", vec![take(1, 0, 10), release(1, 20, 30), read_holder(Some(1), 40, 50)]),
-        ("an acknowledged grant was lost", vec![take(1, 0, 10), call(LockRequest::Release(1), LockResponse::Refused, 20, 30, 0)]),
-        ("a lease that was over was released", vec![take(1, 0, 10), take(2, 1_000, 1_010), release(1, 1_020, 1_030)]),
-        ("a stale read", vec![take(1, 0, 10), release(1, 20, 30), take(2, 40, 50), read_holder(Some(1), 60, 70)]),
-        ("a stale read of the initial state", vec![take(1, 0, 10), read_holder(None, 20, 30)]),
-        ("refused although never leased", vec![call(LockRequest::Take, LockResponse::Refused, 0, 10, 0)]),
-        ("refused although released", vec![take(1, 0, 10), release(1, 20, 30), call(LockRequest::Take, LockResponse::Refused, 40, 50, 0)]),
+        (
+            "a release was forgotten",
+            vec![
+                take(1, 0, 10),
+                release(1, 20, 30),
+                read_holder(Some(1), 40, 50),
+            ],
+        ),
+        (
+            "an acknowledged grant was lost",
+            vec![
+                take(1, 0, 10),
+                call(LockRequest::Release(1), LockResponse::Refused, 20, 30, 0),
+            ],
+        ),
+        (
+            "a lease that was over was released",
+            vec![
+                take(1, 0, 10),
+                take(2, 1_000, 1_010),
+                release(1, 1_020, 1_030),
+            ],
+        ),
+        (
+            "a stale read",
+            vec![
+                take(1, 0, 10),
+                release(1, 20, 30),
+                take(2, 40, 50),
+                read_holder(Some(1), 60, 70),
+            ],
+        ),
+        (
+            "a stale read of the initial state",
+            vec![take(1, 0, 10), read_holder(None, 20, 30)],
+        ),
+        (
+            "refused although never leased",
+            vec![call(LockRequest::Take, LockResponse::Refused, 0, 10, 0)],
+        ),
+        (
+            "refused although released",
+            vec![
+                take(1, 0, 10),
+                release(1, 20, 30),
+                call(LockRequest::Take, LockResponse::Refused, 40, 50, 0),
+            ],
+        ),
         (
             "an unanswered call took effect before it began",
-            vec![read_holder(Some(3), 0, 10), call(LockRequest::Take, LockResponse::Unknown, 20, 0, 1_000)],
+            vec![
+                read_holder(Some(3), 0, 10),
+                call(LockRequest::Take, LockResponse::Unknown, 20, 0, 1_000),
+            ],
         ),
         (
             "renewed after another had it",
-            vec![take(1, 0, 10), release(1, 20, 30), take(2, 40, 50), call(LockRequest::Renew(1), LockResponse::Leased(1), 60, 70, 1_000)],
+            vec![
+                take(1, 0, 10),
+                release(1, 20, 30),
+                take(2, 40, 50),
+                call(
+                    LockRequest::Renew(1),
+                    LockResponse::Leased(1),
+                    60,
+                    70,
+                    1_000,
+                ),
+            ],
         ),
     ] {
         assert!(!is_linearizable(&history), "not found: {why}");
@@ -118,27 +292,59 @@ fn valid_history(seed: u64, length: u64) -> Vec<Operation> {
         let ended_us = now_us + rng.random_range(0..700);
         let holds_until_us = began_us + rng.random_range(300..2_000);
         let token_of = |lock: Lock| lock.holder.and_then(|h| h.token).unwrap_or(lock.last);
-        let at = |asked, response| Operation { client: 1, asked, response, began_us, ended_us: now_us, holds_until_us };
+        let at = |asked, response| Operation {
+            client: 1,
+            asked,
+            response,
+            began_us,
+            ended_us: now_us,
+            holds_until_us,
+        };
         let choices = [
-            at(LockRequest::Take, LockResponse::Leased(lock.last + rng.random_range(1..3))),
+            at(
+                LockRequest::Take,
+                LockResponse::Leased(lock.last + rng.random_range(1..3)),
+            ),
             at(LockRequest::Take, LockResponse::Refused),
-            at(LockRequest::Renew(token_of(lock)), LockResponse::Leased(token_of(lock))),
-            at(LockRequest::Renew(lock.last.saturating_sub(1)), LockResponse::Refused),
+            at(
+                LockRequest::Renew(token_of(lock)),
+                LockResponse::Leased(token_of(lock)),
+            ),
+            at(
+                LockRequest::Renew(lock.last.saturating_sub(1)),
+                LockResponse::Refused,
+            ),
             at(LockRequest::Release(token_of(lock)), LockResponse::Done),
-            at(LockRequest::Release(lock.last.saturating_sub(1)), LockResponse::Refused),
+            at(
+                LockRequest::Release(lock.last.saturating_sub(1)),
+                LockResponse::Refused,
+            ),
             // A status read reveals the token of a lease whose answer was lost.
-            at(LockRequest::Look, LockResponse::Seen(lock.holder.map(|h| h.token.unwrap_or(lock.last + 1)))),
+            at(
+                LockRequest::Look,
+                LockResponse::Seen(lock.holder.map(|h| h.token.unwrap_or(lock.last + 1))),
+            ),
         ];
         let operation = choices[rng.random_range(0..choices.len())];
         let lost = rng.random_bool(0.1) && operation.asked != LockRequest::Look;
-        let went = if lost { Operation { response: LockResponse::Unknown, ..operation } } else { operation };
+        let went = if lost {
+            Operation {
+                response: LockResponse::Unknown,
+                ..operation
+            }
+        } else {
+            operation
+        };
         match lock.after(&went) {
             Some(after) => lock = after,
             // The request was lost before it reached the lock.
             None if lost => {}
             None => continue,
         }
-        operations.push(Operation { ended_us: if lost { u64::MAX } else { ended_us }, ..went });
+        operations.push(Operation {
+            ended_us: if lost { u64::MAX } else { ended_us },
+            ..went
+        });
     }
     operations
 }
@@ -147,8 +353,13 @@ fn valid_history(seed: u64, length: u64) -> Vec<Operation> {
 fn accepts_long_valid_histories_quickly() {
     for seed in 0..20 {
         let operations = valid_history(seed, 3_000);
-        assert!(operations.iter().filter(|o| !o.is_known()).count() > 30, "seed {seed}");
-        let SearchResult::Order { steps } = search(operations.clone()) else { panic!("seed {seed}: {:?}", search(operations)) };
+        assert!(
+            operations.iter().filter(|o| !o.is_known()).count() > 30,
+            "seed {seed}"
+        );
+        let SearchResult::Order { steps } = search(operations.clone()) else {
+            panic!("seed {seed}: {:?}", search(operations))
+        };
         assert!(steps < 200_000, "seed {seed}: {steps} steps");
     }
 }
@@ -156,10 +367,26 @@ fn accepts_long_valid_histories_quickly() {
 /// A read that saw an expired lease comes after every call that had ended before the lease expired.
 #[test]
 fn observed_expiry_constrains_the_order() {
-    let take = |token, began, ended, until| call(LockRequest::Take, LockResponse::Leased(token), began, ended, until);
+    let take = |token, began, ended, until| {
+        call(
+            LockRequest::Take,
+            LockResponse::Leased(token),
+            began,
+            ended,
+            until,
+        )
+    };
     let look = call(LockRequest::Look, LockResponse::Seen(None), 12, 40, 12);
-    assert!(!is_linearizable(&[take(1, 27, 39, 40), look, take(2, 11, 27, 11)]));
-    assert!(is_linearizable(&[take(1, 27, 39, 40), look, take(2, 11, 40, 41)]));
+    assert!(!is_linearizable(&[
+        take(1, 27, 39, 40),
+        look,
+        take(2, 11, 27, 11)
+    ]));
+    assert!(is_linearizable(&[
+        take(1, 27, 39, 40),
+        look,
+        take(2, 11, 40, 41)
+    ]));
 }
 
 /// Reference implementation: tries every order, and every subset of the unanswered calls.
@@ -169,8 +396,13 @@ fn brute_force(operations: &[Operation], lock: Lock, left: &mut Vec<usize>) -> b
     }
     for at in 0..left.len() {
         let index = left.remove(at);
-        let may_be_next = left.iter().all(|other| operations[*other].ended_us >= operations[index].began_us);
-        let fits = may_be_next && lock.after(&operations[index]).is_some_and(|after| brute_force(operations, after, left));
+        let may_be_next = left
+            .iter()
+            .all(|other| operations[*other].ended_us >= operations[index].began_us);
+        let fits = may_be_next
+            && lock
+                .after(&operations[index])
+                .is_some_and(|after| brute_force(operations, after, left));
         left.insert(at, index);
         if fits {
             return true;
@@ -182,19 +414,32 @@ fn brute_force(operations: &[Operation], lock: Lock, left: &mut Vec<usize>) -> b
 fn any_call() -> impl Strategy<Value = Operation> {
     let token = 1..4_u64;
     let what = prop_oneof![
-        token.clone().prop_map(|t| (LockRequest::Take, LockResponse::Leased(t))),
+        token
+            .clone()
+            .prop_map(|t| (LockRequest::Take, LockResponse::Leased(t))),
         Just((LockRequest::Take, LockResponse::Refused)),
         Just((LockRequest::Take, LockResponse::Unknown)),
-        token.clone().prop_map(|t| (LockRequest::Renew(t), LockResponse::Leased(t))),
-        token.clone().prop_map(|t| (LockRequest::Renew(t), LockResponse::Refused)),
-        token.clone().prop_map(|t| (LockRequest::Release(t), LockResponse::Done)),
-        token.clone().prop_map(|t| (LockRequest::Release(t), LockResponse::Unknown)),
-        token.clone().prop_map(|t| (LockRequest::Release(t), LockResponse::Refused)),
+        token
+            .clone()
+            .prop_map(|t| (LockRequest::Renew(t), LockResponse::Leased(t))),
+        token
+            .clone()
+            .prop_map(|t| (LockRequest::Renew(t), LockResponse::Refused)),
+        token
+            .clone()
+            .prop_map(|t| (LockRequest::Release(t), LockResponse::Done)),
+        token
+            .clone()
+            .prop_map(|t| (LockRequest::Release(t), LockResponse::Unknown)),
+        token
+            .clone()
+            .prop_map(|t| (LockRequest::Release(t), LockResponse::Refused)),
         token.prop_map(|t| (LockRequest::Look, LockResponse::Seen(Some(t)))),
         Just((LockRequest::Look, LockResponse::Seen(None))),
     ];
-    (what, 0..60_u64, 0..30_u64, 0..40_u64)
-        .prop_map(|((asked, response), began, took, holds)| call(asked, response, began, began + took, began + holds))
+    (what, 0..60_u64, 0..30_u64, 0..40_u64).prop_map(|((asked, response), began, took, holds)| {
+        call(asked, response, began, began + took, began + holds)
+    })
 }
 
 proptest! {

@@ -35,12 +35,28 @@ pub struct Counterexample {
 /// Panics if the search stopped at its limit, because an incomplete search proves nothing.
 #[must_use]
 pub fn exhaust(setup: Setup) -> SearchResult {
-    let checker = setup.checker().target_state_count(VISITS_MAX).spawn_bfs().join();
+    let checker = setup
+        .checker()
+        .target_state_count(VISITS_MAX)
+        .spawn_bfs()
+        .join();
     // The checker also reports that it is done if it stopped at the limit.
-    assert!(checker.is_done() && checker.state_count() < VISITS_MAX, "{}: given up after {} visits", setup.name, checker.state_count());
+    assert!(
+        checker.is_done() && checker.state_count() < VISITS_MAX,
+        "{}: given up after {} visits",
+        setup.name,
+        checker.state_count()
+    );
     let discoveries = checker.discoveries();
-    let broken = Invariant::ALL.into_iter().find(|i| discoveries.contains_key(i.as_str()));
-    let unreached = setup.witnesses.iter().map(|w| w.property().name).filter(|name| !discoveries.contains_key(name)).collect();
+    let broken = Invariant::ALL
+        .into_iter()
+        .find(|i| discoveries.contains_key(i.as_str()));
+    let unreached = setup
+        .witnesses
+        .iter()
+        .map(|w| w.property().name)
+        .filter(|name| !discoveries.contains_key(name))
+        .collect();
     SearchResult {
         states: checker.unique_state_count(),
         depth: checker.max_depth(),
@@ -55,8 +71,14 @@ pub fn exhaust(setup: Setup) -> SearchResult {
 pub fn counterexample(setup: Setup) -> Option<Counterexample> {
     let mut found: Option<Counterexample> = None;
     loop {
-        let quiet = Setup { witnesses: &[], ..setup };
-        let search = quiet.checker().target_state_count(VISITS_MAX).finish_when(HasDiscoveries::AnyFailures);
+        let quiet = Setup {
+            witnesses: &[],
+            ..setup
+        };
+        let search = quiet
+            .checker()
+            .target_state_count(VISITS_MAX)
+            .finish_when(HasDiscoveries::AnyFailures);
         // The depth counts states, and states at the maximum depth are not checked. Therefore this
         // finds only paths with fewer steps.
         let search = match &found {
@@ -67,10 +89,21 @@ pub fn counterexample(setup: Setup) -> Option<Counterexample> {
         let discoveries = checker.discoveries();
         let shortest = Invariant::ALL
             .into_iter()
-            .filter_map(|i| discoveries.get(i.as_str()).map(|path| Counterexample { breaks: i, steps: path.clone().into_actions() }))
+            .filter_map(|i| {
+                discoveries.get(i.as_str()).map(|path| Counterexample {
+                    breaks: i,
+                    steps: path.clone().into_actions(),
+                })
+            })
             .min_by_key(|c| c.steps.len());
         match shortest {
-            Some(shorter) if found.as_ref().is_none_or(|known| shorter.steps.len() < known.steps.len()) => found = Some(shorter),
+            Some(shorter)
+                if found
+                    .as_ref()
+                    .is_none_or(|known| shorter.steps.len() < known.steps.len()) =>
+            {
+                found = Some(shorter)
+            }
             _ => return found,
         }
     }
@@ -79,5 +112,10 @@ pub fn counterexample(setup: Setup) -> Option<Counterexample> {
 /// Returns the configuration with the given rules turned off.
 #[must_use]
 pub fn without(setup: Setup, off: &[Rule]) -> Setup {
-    Setup { rules: off.iter().fold(setup.rules, |rules, rule| rules.without(*rule)), ..setup }
+    Setup {
+        rules: off
+            .iter()
+            .fold(setup.rules, |rules, rule| rules.without(*rule)),
+        ..setup
+    }
 }

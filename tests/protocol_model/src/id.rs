@@ -14,6 +14,7 @@ impl Id {
     /// restored ledger issues an id twice.
     #[must_use]
     pub fn looks_like(self, other: Self, rules: Rules) -> bool {
-        self.slot == other.slot && (!rules.has(Rule::M13Epochs) || self.restore_epoch == other.restore_epoch)
+        self.slot == other.slot
+            && (!rules.has(Rule::M13Epochs) || self.restore_epoch == other.restore_epoch)
     }
 }

@@ -46,42 +46,78 @@ impl Invariant {
     /// Returns the name used in the code, such as `I1`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
-        ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I9", "I10", "I11", "I13", "STOP", "UNDO", "WITHDRAWN"][self as usize]
+        [
+            "I1",
+            "I2",
+            "I3",
+            "I4",
+            "I5",
+            "I6",
+            "I7",
+            "I8",
+            "I9",
+            "I10",
+            "I11",
+            "I13",
+            "STOP",
+            "UNDO",
+            "WITHDRAWN",
+        ][self as usize]
     }
 
     /// Describes what the model checks.
     #[must_use]
     pub const fn description(self) -> &'static str {
         match self {
-            Self::I1 => "no two actions that may still take effect share a scope, and none takes effect on a scope that has a new holder",
-            Self::I2 => "every granted token is above every earlier one of its scope, across a restore too",
+            Self::I1 => {
+                "no two actions that may still take effect share a scope, and none takes effect on \
+                 a scope that has a new holder"
+            }
+            Self::I2 => {
+                "every granted token is above every earlier one of its scope, across a restore too"
+            }
             Self::I3 => "no sink accepts a write or a fence with a token below one it has accepted",
             Self::I4 => {
-                "the budget covers the action's cost, the pods reserved or taken down by picket, and those of others in the newest reading"
+                "the budget covers the action's cost, the pods reserved or taken down by picket, \
+                 and those of others in the newest reading"
             }
-            Self::I5 => "no claim while another of its kind on its service is unresolved or was resolved within the cooldown",
+            Self::I5 => {
+                "no claim while another of its kind on its service is unresolved or was resolved \
+                 within the cooldown"
+            }
             Self::I6 => {
-                "entries follow the transition table; a write lands at most once, and never after it was reported absent; reported effects are real"
+                "entries follow the transition table; a write lands at most once, and never after \
+                 it was reported absent; reported effects are real"
             }
             Self::I7 => {
-                "no claim in Observe; none without a valid approval in Assist or at severity 1 or 2; no promotion with an outdated consent"
+                "no claim in Observe; none without a valid approval in Assist or at severity 1 or \
+                 2; no promotion with an outdated consent"
             }
             Self::I8 => "no claim without its durable audit record",
-            Self::I9 => "an entry is claimed once, with a permit of the current stop and restore epoch, while STOP is not set",
-            Self::I10 => {
-                "the current observer graded every settled action; a regression is undone or pages, also after a good grade; an undo that \
-                 failed pages"
+            Self::I9 => {
+                "an entry is claimed once, with a permit of the current stop and restore epoch, \
+                 while STOP is not set"
             }
-            Self::I11 => "no claim on evidence or facts that were read longer ago than their time to live",
+            Self::I10 => {
+                "the current observer graded every settled action; a regression is undone or \
+                 pages, also after a good grade; an undo that failed pages"
+            }
+            Self::I11 => {
+                "no claim on evidence or facts that were read longer ago than their time to live"
+            }
             Self::I13 => "no claim on a protected workload without a valid approval",
             Self::Stop => {
-                "only a release meant for this STOP lifts it; earlier approvals start nothing; no undo starts if any STOP since the last \
-                 release blocked undos; no write lands once STOP is shown as complete"
+                "only a release meant for this STOP lifts it; earlier approvals start nothing; no \
+                 undo starts if any STOP since the last release blocked undos; no write lands once \
+                 STOP is shown as complete"
             }
             Self::Undo => {
-                "an undo overwrites only what its parent wrote; after a good grade, a repair is undone only at an operator's request"
+                "an undo overwrites only what its parent wrote; after a good grade, a repair is \
+                 undone only at an operator's request"
             }
-            Self::Withdrawn => "a withdrawn action has no effect; only the current actuator can withdraw a permit",
+            Self::Withdrawn => {
+                "a withdrawn action has no effect; only the current actuator can withdraw a permit"
+            }
         }
     }
 }

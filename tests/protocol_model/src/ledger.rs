@@ -28,19 +28,34 @@ impl EntryState {
     /// Returns true if the entry is not claimed but may still be.
     #[must_use]
     pub const fn is_before_claim(self) -> bool {
-        matches!(self, Self::Queued | Self::AwaitingApproval | Self::Approved | Self::Permitted)
+        matches!(
+            self,
+            Self::Queued | Self::AwaitingApproval | Self::Approved | Self::Permitted
+        )
     }
 
     /// Returns true if the entry was claimed and its outcome is unknown.
     #[must_use]
     pub const fn is_unresolved(self) -> bool {
-        matches!(self, Self::Claimed | Self::Indeterminate | Self::Undoing | Self::UndoFailed)
+        matches!(
+            self,
+            Self::Claimed | Self::Indeterminate | Self::Undoing | Self::UndoFailed
+        )
     }
 
     /// Returns true for a final state.
     #[must_use]
     pub const fn is_terminal(self) -> bool {
-        matches!(self, Self::Denied | Self::Shadowed | Self::Settled | Self::Failed | Self::RolledBack | Self::Expired | Self::Cancelled)
+        matches!(
+            self,
+            Self::Denied
+                | Self::Shadowed
+                | Self::Settled
+                | Self::Failed
+                | Self::RolledBack
+                | Self::Expired
+                | Self::Cancelled
+        )
     }
 
     /// Returns true if the entry reserves disruption budget.
@@ -79,9 +94,18 @@ pub enum Event {
 #[must_use]
 pub const fn next(from: EntryState, event: Event) -> Option<EntryState> {
     Some(match event {
-        Event::Permit if matches!(from, EntryState::Queued | EntryState::Approved) => EntryState::Permitted,
+        Event::Permit if matches!(from, EntryState::Queued | EntryState::Approved) => {
+            EntryState::Permitted
+        }
         Event::Queue if matches!(from, EntryState::Approved) => EntryState::Queued,
-        Event::Deny if matches!(from, EntryState::Queued | EntryState::AwaitingApproval | EntryState::Approved) => EntryState::Denied,
+        Event::Deny
+            if matches!(
+                from,
+                EntryState::Queued | EntryState::AwaitingApproval | EntryState::Approved
+            ) =>
+        {
+            EntryState::Denied
+        }
         Event::Approve if matches!(from, EntryState::AwaitingApproval) => EntryState::Approved,
         Event::NeedApproval if matches!(from, EntryState::Queued) => EntryState::AwaitingApproval,
         Event::Expire if from.is_before_claim() => EntryState::Expired,
@@ -94,14 +118,28 @@ pub const fn next(from: EntryState, event: Event) -> Option<EntryState> {
         Event::Graded if matches!(from, EntryState::Observing) => EntryState::Settled,
         Event::Inconclusive if matches!(from, EntryState::Observing) => EntryState::Inconclusive,
         Event::BeginUndo
-            if matches!(from, EntryState::Observing | EntryState::Inconclusive | EntryState::Indeterminate | EntryState::UndoFailed) =>
+            if matches!(
+                from,
+                EntryState::Observing
+                    | EntryState::Inconclusive
+                    | EntryState::Indeterminate
+                    | EntryState::UndoFailed
+            ) =>
         {
             EntryState::Undoing
         }
         Event::ChildApplied if matches!(from, EntryState::Undoing) => EntryState::RolledBack,
         Event::ChildEnded if matches!(from, EntryState::Undoing) => EntryState::UndoFailed,
-        Event::ResolveSettled if matches!(from, EntryState::Indeterminate | EntryState::UndoFailed) => EntryState::Settled,
-        Event::ResolveFailed if matches!(from, EntryState::Indeterminate | EntryState::UndoFailed) => EntryState::Failed,
+        Event::ResolveSettled
+            if matches!(from, EntryState::Indeterminate | EntryState::UndoFailed) =>
+        {
+            EntryState::Settled
+        }
+        Event::ResolveFailed
+            if matches!(from, EntryState::Indeterminate | EntryState::UndoFailed) =>
+        {
+            EntryState::Failed
+        }
         _ => return None,
     })
 }

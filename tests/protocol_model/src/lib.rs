@@ -1,4 +1,5 @@
-//! An explicit-state model of the action protocol (docs/protocol.md), searched completely with stateright.
+//! An explicit-state model of the action protocol (docs/protocol.md), searched completely with
+//! stateright.
 //!
 //! It is written from the protocol and shares no code with the implementation, so a mistake in one
 //! is unlikely to be repeated in the other. Each process is a few lines of state. Each step is one
@@ -25,7 +26,9 @@
 //! | other automation | takes a lease and writes with its token, possibly after the lease has expired |
 //! | time | any deadline may pass at any moment, and any write may start late (nothing relies on an actuator's clock); ages are counted in a few ticks |
 //!
-//! The model also covers preemption, two scopes, actions with two writes, observer failover, lease expiry, budget with pods that come back late, restore with journals, and approvals that arrive after a STOP.
+//! The model also covers preemption, two scopes, actions with two writes, observer failover, lease
+//! expiry, budget with pods that come back late, restore with journals, and approvals that arrive
+//! after a STOP.
 //!
 //! # Bounds
 //!
@@ -40,11 +43,11 @@
 //!
 //! # Invariants
 //!
-//! I1-I11 and I13 have the numbers of `picket_core::invariants`; STOP, UNDO and WITHDRAWN have none.
-//! [`invariant::Invariant::description`] describes what is checked for each. They are checked against the
-//! ground truth ([`truth`]), not against what a process believes. I12 (no model's value is used
-//! unvalidated) is left out, because it is about content, not about the order of steps. Of I8, the
-//! order "record, then claim" is modelled, but not the hash chain.
+//! I1-I11 and I13 have the numbers of `picket_core::invariants`; STOP, UNDO and WITHDRAWN have
+//! none. [`invariant::Invariant::description`] describes what is checked for each. They are checked
+//! against the ground truth ([`truth`]), not against what a process believes. I12 (no model's value
+//! is used unvalidated) is left out, because it is about content, not about the order of steps. Of
+//! I8, the order "record, then claim" is modelled, but not the hash chain.
 //!
 //! # Left out
 //!

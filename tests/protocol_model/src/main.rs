@@ -18,10 +18,17 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => ExitCode::from(u8::from(search(configurations::ALL.iter()) | turn_off())),
-        ["--all"] => ExitCode::from(u8::from(search(configurations::ALL.iter().chain(wide::ALL)) | turn_off())),
-        ["--only", name] if known().any(|s| s.name == name) => ExitCode::from(u8::from(search(known().filter(|s| s.name == name)))),
+        ["--all"] => ExitCode::from(u8::from(
+            search(configurations::ALL.iter().chain(wide::ALL)) | turn_off(),
+        )),
+        ["--only", name] if known().any(|s| s.name == name) => {
+            ExitCode::from(u8::from(search(known().filter(|s| s.name == name))))
+        }
         ["--only", name] => {
-            eprintln!("unknown configuration {name}; choose from: {}", known().map(|s| s.name).collect::<Vec<_>>().join("; "));
+            eprintln!(
+                "unknown configuration {name}; choose from: {}",
+                known().map(|s| s.name).collect::<Vec<_>>().join("; ")
+            );
             ExitCode::from(2)
         }
         ["--show", rule] => show(rule),
@@ -39,14 +46,31 @@ fn known() -> impl Iterator<Item = &'static Setup> {
 /// Searches each configuration completely. Returns true if one fails.
 fn search<'a>(setups: impl Iterator<Item = &'a Setup>) -> bool {
     let mut failed = false;
-    println!("{:<28} {:>10} {:>6} {:>8}  found", "configuration", "states", "depth", "s");
+    println!(
+        "{:<28} {:>10} {:>6} {:>8}  found",
+        "configuration", "states", "depth", "s"
+    );
     for setup in setups {
         let begun = Instant::now();
         let done = exhaust(*setup);
-        let found = done.broken.as_ref().map_or_else(|| "nothing".to_owned(), |b| format!("{:?} in {} steps", b.breaks, b.steps.len()));
-        let missed = if done.unreached.is_empty() { String::new() } else { format!("; never: {}", done.unreached.join(", ")) };
-        println!("{:<28} {:>10} {:>6} {:>8.1}  {found}{missed}", setup.name, done.states, done.depth, begun.elapsed().as_secs_f64());
-        failed |= done.broken.is_some() || !done.unreached.is_empty() || done.states < setup.states_min;
+        let found = done.broken.as_ref().map_or_else(
+            || "nothing".to_owned(),
+            |b| format!("{:?} in {} steps", b.breaks, b.steps.len()),
+        );
+        let missed = if done.unreached.is_empty() {
+            String::new()
+        } else {
+            format!("; never: {}", done.unreached.join(", "))
+        };
+        println!(
+            "{:<28} {:>10} {:>6} {:>8.1}  {found}{missed}",
+            setup.name,
+            done.states,
+            done.depth,
+            begun.elapsed().as_secs_f64()
+        );
+        failed |=
+            done.broken.is_some() || !done.unreached.is_empty() || done.states < setup.states_min;
     }
     failed
 }
@@ -54,13 +78,23 @@ fn search<'a>(setups: impl Iterator<Item = &'a Setup>) -> bool {
 /// Turns each rule off. Returns true if that violates no invariant, or another one than expected.
 fn turn_off() -> bool {
     let mut failed = false;
-    println!("\n{:<18} {:<14} {:<28} {:<6} steps", "without", "and without", "configuration", "breaks");
+    println!(
+        "\n{:<18} {:<14} {:<28} {:<6} steps",
+        "without", "and without", "configuration", "breaks"
+    );
     for switch in switches::ALL {
         let masked: Vec<_> = switch.masked_by.iter().map(|r| format!("{r:?}")).collect();
         let found = counterexample(switch.off());
-        let steps = found.as_ref().map_or_else(|| "none found".to_owned(), |c| c.steps.len().to_string());
+        let steps = found
+            .as_ref()
+            .map_or_else(|| "none found".to_owned(), |c| c.steps.len().to_string());
         let breaks = found.as_ref().map_or("-", |c| c.breaks.as_str());
-        println!("{:<18} {:<14} {:<28} {breaks:<6} {steps}", format!("{:?}", switch.rule), masked.join(" "), switch.setup.name);
+        println!(
+            "{:<18} {:<14} {:<28} {breaks:<6} {steps}",
+            format!("{:?}", switch.rule),
+            masked.join(" "),
+            switch.setup.name
+        );
         failed |= found.is_none_or(|c| c.breaks != switch.breaks);
     }
     failed
@@ -73,13 +107,24 @@ fn show(name: &str) -> ExitCode {
         return ExitCode::from(2);
     };
     for switch in switches::ALL.iter().filter(|s| s.rule == rule) {
-        println!("without {rule:?} {:?}, in `{}`:", switch.masked_by, switch.setup.name);
+        println!(
+            "without {rule:?} {:?}, in `{}`:",
+            switch.masked_by, switch.setup.name
+        );
         let Some(found) = counterexample(switch.off()) else {
             println!("  no invariant is violated");
             continue;
         };
-        found.steps.iter().enumerate().for_each(|(i, step)| println!("  {:>2} {step:?}", i + 1));
-        println!("  breaks {}: {}", found.breaks.as_str(), found.breaks.description());
+        found
+            .steps
+            .iter()
+            .enumerate()
+            .for_each(|(i, step)| println!("  {:>2} {step:?}", i + 1));
+        println!(
+            "  breaks {}: {}",
+            found.breaks.as_str(),
+            found.breaks.description()
+        );
     }
     ExitCode::SUCCESS
 }

@@ -161,7 +161,9 @@ impl Network {
     /// Returns true if an actuator with this epoch has reported on the entry.
     #[must_use]
     pub fn has_report(&self, of: Id, by: u8) -> bool {
-        self.0.iter().any(|m| matches!(m, Message::Report { id, epoch, .. } if *id == of && *epoch == by))
+        self.0
+            .iter()
+            .any(|m| matches!(m, Message::Report { id, epoch, .. } if *id == of && *epoch == by))
     }
 
     /// Returns the messages that may be delivered.

@@ -2,7 +2,9 @@
 
 use crate::actuator::{claiming, proving, writing};
 use crate::coordinator::entries::step;
-use crate::coordinator::{admission, authority, claim, grade, report, restore, stop, undo, withdraw};
+use crate::coordinator::{
+    admission, authority, claim, grade, report, restore, stop, undo, withdraw,
+};
 use crate::ledger::{EntryState, Event};
 use crate::message::{Grade, Message};
 use crate::rules::Rule;
@@ -81,11 +83,19 @@ impl Setup {
                         steps.push(Step::DeadlinePasses(slot));
                     }
                 }
-                EntryState::Observing | EntryState::Inconclusive => self.steps_of_grading(slot, steps),
-                EntryState::Settled if self.bounds.late && !is_undo(slot) => self.steps_after_the_grade(slot, steps),
+                EntryState::Observing | EntryState::Inconclusive => {
+                    self.steps_of_grading(slot, steps)
+                }
+                EntryState::Settled if self.bounds.late && !is_undo(slot) => {
+                    self.steps_after_the_grade(slot, steps)
+                }
                 _ => {}
             }
-            if matches!(entry.state, EntryState::Indeterminate | EntryState::UndoFailed) && s.counts.resolves < self.bounds.resolves {
+            if matches!(
+                entry.state,
+                EntryState::Indeterminate | EntryState::UndoFailed
+            ) && s.counts.resolves < self.bounds.resolves
+            {
                 steps.extend([Step::Resolve(slot, true), Step::Resolve(slot, false)]);
             }
             if entry.state.is_before_claim() && self.bounds.expiry {
@@ -114,7 +124,10 @@ impl Setup {
         }
         if self.bounds.grade_messages > 0 {
             for observer in 0..OBSERVERS as u8 {
-                steps.extend([Grade::Good, Grade::Regressed].map(|grade| Step::SendGrade(observer, slot, grade)));
+                steps.extend(
+                    [Grade::Good, Grade::Regressed]
+                        .map(|grade| Step::SendGrade(observer, slot, grade)),
+                );
             }
         }
         if self.bounds.undos > 0 && !is_undo(slot) {
@@ -123,7 +136,9 @@ impl Setup {
     }
 
     fn steps_after_the_grade(&self, slot: u8, steps: &mut Vec<Step>) {
-        if self.bounds.regressions && (self.act(slot).saving || !self.rules.has(Rule::LateHarmOfSavings)) {
+        if self.bounds.regressions
+            && (self.act(slot).saving || !self.rules.has(Rule::LateHarmOfSavings))
+        {
             steps.push(Step::Grade(slot, Grade::Regressed));
         }
         if self.bounds.undos > 0 {
@@ -135,8 +150,17 @@ impl Setup {
         for actuator in 0..ACTUATORS as u8 {
             let known = s.actuators[actuator as usize];
             if known.job.is_some() {
-                steps
-                    .extend([Step::Act, Step::GiveUp, Step::TimeOut, Step::Prove, Step::Crash, Step::AuditLate].map(|step| step(actuator)));
+                steps.extend(
+                    [
+                        Step::Act,
+                        Step::GiveUp,
+                        Step::TimeOut,
+                        Step::Prove,
+                        Step::Crash,
+                        Step::AuditLate,
+                    ]
+                    .map(|step| step(actuator)),
+                );
             } else if known.epoch != 0 {
                 steps.extend((0..SLOTS as u8).map(|slot| Step::TakeOver(actuator, slot)));
             }
@@ -197,7 +221,10 @@ impl Setup {
         }
         for sink in self.targets() {
             if self.bounds.foreign_writes > 0 {
-                steps.extend([Step::ForeignWrite(sink, false), Step::ForeignWrite(sink, true)]);
+                steps.extend([
+                    Step::ForeignWrite(sink, false),
+                    Step::ForeignWrite(sink, true),
+                ]);
             }
             if self.bounds.status_writes > 0 {
                 steps.push(Step::StatusWrite(sink));
@@ -212,10 +239,20 @@ impl Setup {
 
     fn steps_of_restore(&self, s: &State, steps: &mut Vec<Step>) {
         if s.counts.restores < self.bounds.restores {
-            steps.push(if s.backup.is_none() { Step::Backup } else { Step::Restore });
+            steps.push(if s.backup.is_none() {
+                Step::Backup
+            } else {
+                Step::Restore
+            });
         }
         if s.coordinator.gates.is_some() {
-            steps.extend([Step::RestoreFence(0), Step::RestoreFence(1), Step::Upload(0), Step::Upload(1), Step::Wait]);
+            steps.extend([
+                Step::RestoreFence(0),
+                Step::RestoreFence(1),
+                Step::Upload(0),
+                Step::Upload(1),
+                Step::Wait,
+            ]);
             if self.bounds.waivers {
                 steps.extend([Step::Waive(0), Step::Waive(1)]);
             }
@@ -252,7 +289,9 @@ impl Setup {
             Step::TakeOver(actuator, slot) => claiming::take_over(self, s, actuator as usize, slot),
             Step::DeadlinePasses(slot) => report::deadline(self, s, slot),
             Step::Grade(slot, grade) => self.grade_at_once(s, slot, grade),
-            Step::SendGrade(observer, slot, grade) => self.send_grade(s, observer as usize, slot, grade),
+            Step::SendGrade(observer, slot, grade) => {
+                self.send_grade(s, observer as usize, slot, grade)
+            }
             Step::WindowOver(slot) => grade::window_over(self, s, slot),
             Step::Resolve(slot, settled) => {
                 s.counts.resolves += 1;
@@ -262,7 +301,9 @@ impl Setup {
             Step::AgentWithdraws(slot) => self.send_withdrawal(s, slot, None),
             Step::ActuatorWithdraws(actuator, slot) => {
                 let known = s.actuators[actuator as usize];
-                known.epoch != 0 && known.job.is_none() && self.send_withdrawal(s, slot, Some(known.epoch))
+                known.epoch != 0
+                    && known.job.is_none()
+                    && self.send_withdrawal(s, slot, Some(known.epoch))
             }
             Step::Stop(keep_undos) => {
                 s.counts.stops += 1;
@@ -271,7 +312,9 @@ impl Setup {
             }
             Step::SendRelease => {
                 s.counts.releases += 1;
-                s.network.send(Message::Release { stop_epoch: s.coordinator.stop_epoch });
+                s.network.send(Message::Release {
+                    stop_epoch: s.coordinator.stop_epoch,
+                });
                 true
             }
             Step::SendPromotion(agent) => self.send_promotion(s, agent),
@@ -295,7 +338,9 @@ impl Setup {
             Step::ForeignWrite(sink, equal) => world::foreign_write(self, s, sink as usize, equal),
             Step::StatusWrite(sink) => world::status_write(self, s, sink as usize),
             Step::Tick => world::tick(self, s),
-            Step::RegisterObserver(observer) => world::register_observer(self, s, observer as usize),
+            Step::RegisterObserver(observer) => {
+                world::register_observer(self, s, observer as usize)
+            }
             Step::BeginReading(observer) => world::begin_reading(self, s, observer as usize),
             Step::Read(observer) => world::read(self, s, observer as usize),
             Step::Disrupt => world::disrupt(self, s),
@@ -318,15 +363,43 @@ impl Setup {
 
     fn deliver(&self, s: &mut State, message: Message, answered: bool) -> bool {
         match message {
-            Message::Claim { id, epoch, token, before } => claim::claim(self, s, id, epoch, token, before),
-            Message::Write { id, write, sink, token, precondition, content } => {
-                let in_flight = writing::InFlightWrite { id, write, sink, token, precondition, content };
+            Message::Claim {
+                id,
+                epoch,
+                token,
+                before,
+            } => claim::claim(self, s, id, epoch, token, before),
+            Message::Write {
+                id,
+                write,
+                sink,
+                token,
+                precondition,
+                content,
+            } => {
+                let in_flight = writing::InFlightWrite {
+                    id,
+                    write,
+                    sink,
+                    token,
+                    precondition,
+                    content,
+                };
                 writing::deliver(self, s, in_flight, answered)
             }
-            Message::Fence { id, sink, token, precondition } => proving::deliver(self, s, id, sink, token, precondition, answered),
+            Message::Fence {
+                id,
+                sink,
+                token,
+                precondition,
+            } => proving::deliver(self, s, id, sink, token, precondition, answered),
             Message::Report { id, epoch, verdict } => report::report(self, s, id, epoch, verdict),
             Message::Approve { id, stop_epoch } => admission::approve(self, s, id, stop_epoch),
-            Message::Promote { agent, to, stop_epoch } => authority::promote(self, s, agent, to, stop_epoch),
+            Message::Promote {
+                agent,
+                to,
+                stop_epoch,
+            } => authority::promote(self, s, agent, to, stop_epoch),
             Message::Undo { id, stop_epoch } => undo::by_person(self, s, id, stop_epoch),
             Message::Withdraw { id, epoch } => withdraw::withdraw(self, s, id, epoch),
             Message::Release { stop_epoch } => stop::release(self, s, stop_epoch),
@@ -337,28 +410,48 @@ impl Setup {
     }
 
     fn send_approval(&self, s: &mut State, slot: u8) -> bool {
-        let Some(entry) = s.coordinator.entries[slot as usize] else { return false };
-        s.network.send(Message::Approve { id: entry.id, stop_epoch: s.coordinator.stop_epoch });
+        let Some(entry) = s.coordinator.entries[slot as usize] else {
+            return false;
+        };
+        s.network.send(Message::Approve {
+            id: entry.id,
+            stop_epoch: s.coordinator.stop_epoch,
+        });
         true
     }
 
     fn request_undo(&self, s: &mut State, slot: u8) -> bool {
-        let Some(entry) = s.coordinator.entries[slot as usize].filter(|_| s.counts.undos < self.bounds.undos) else { return false };
+        let Some(entry) =
+            s.coordinator.entries[slot as usize].filter(|_| s.counts.undos < self.bounds.undos)
+        else {
+            return false;
+        };
         s.counts.undos += 1;
-        s.network.send(Message::Undo { id: entry.id, stop_epoch: s.coordinator.stop_epoch });
+        s.network.send(Message::Undo {
+            id: entry.id,
+            stop_epoch: s.coordinator.stop_epoch,
+        });
         true
     }
 
     fn send_withdrawal(&self, s: &mut State, slot: u8, epoch: Option<u8>) -> bool {
-        let Some(entry) = s.coordinator.entries[slot as usize].filter(|e| e.state.is_before_claim()) else { return false };
+        let Some(entry) =
+            s.coordinator.entries[slot as usize].filter(|e| e.state.is_before_claim())
+        else {
+            return false;
+        };
         s.counts.withdrawals += 1;
-        s.network.send(Message::Withdraw { id: entry.id, epoch });
+        s.network.send(Message::Withdraw {
+            id: entry.id,
+            epoch,
+        });
         true
     }
 
     fn grade_at_once(&self, s: &mut State, slot: u8, found: Grade) -> bool {
         let epoch = s.coordinator.observer_epoch;
-        s.coordinator.entries[slot as usize].is_some_and(|e| grade::grade(self, s, e.id, epoch, found))
+        s.coordinator.entries[slot as usize]
+            .is_some_and(|e| grade::grade(self, s, e.id, epoch, found))
     }
 
     fn send_grade(&self, s: &mut State, observer: usize, slot: u8, found: Grade) -> bool {
@@ -367,8 +460,14 @@ impl Setup {
             return false;
         }
         s.counts.grade_messages += 1;
-        let Some(entry) = s.coordinator.entries[slot as usize] else { return false };
-        s.network.send(Message::Grade { id: entry.id, epoch, grade: found });
+        let Some(entry) = s.coordinator.entries[slot as usize] else {
+            return false;
+        };
+        s.network.send(Message::Grade {
+            id: entry.id,
+            epoch,
+            grade: found,
+        });
         true
     }
 
@@ -382,7 +481,11 @@ impl Setup {
             return false;
         }
         s.counts.promotions += 1;
-        s.network.send(Message::Promote { agent, to, stop_epoch: s.coordinator.stop_epoch });
+        s.network.send(Message::Promote {
+            agent,
+            to,
+            stop_epoch: s.coordinator.stop_epoch,
+        });
         true
     }
 }

@@ -18,7 +18,9 @@ macro_rules! holds {
 /// Returns every invariant, and the states that the configuration must reach.
 #[must_use]
 pub fn all(setup: &Setup) -> Vec<Property<Setup>> {
-    let mut properties = holds!(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I13, Stop, Undo, Withdrawn);
+    let mut properties = holds!(
+        I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I13, Stop, Undo, Withdrawn
+    );
     properties.extend(setup.witnesses.iter().map(|w| w.property()));
     properties
 }
@@ -26,7 +28,12 @@ pub fn all(setup: &Setup) -> Vec<Property<Setup>> {
 /// Checks the invariants that depend on the whole state.
 pub fn check_state(setup: &Setup, s: &mut State) {
     check_scopes(setup, s);
-    let broken = s.coordinator.entries.iter().flatten().any(|e| lacks_follow_up(s, e));
+    let broken = s
+        .coordinator
+        .entries
+        .iter()
+        .flatten()
+        .any(|e| lacks_follow_up(s, e));
     s.broken.record_if(Invariant::I10, broken);
 }
 
@@ -35,22 +42,33 @@ pub fn check_state(setup: &Setup, s: &mut State) {
 fn lacks_follow_up(s: &State, entry: &Entry) -> bool {
     let child = || {
         let place = undo_of(entry.id.slot) as usize;
-        if place < SLOTS { s.coordinator.entries[place] } else { None }
+        if place < SLOTS {
+            s.coordinator.entries[place]
+        } else {
+            None
+        }
     };
     let harm = entry.regressed && !entry.resolved;
     match entry.state {
         EntryState::Settled => {
-            !entry.resolved && !entry.pages && (!entry.graded || (entry.regressed && child().is_none_or(ended_without_effect)))
+            !entry.resolved
+                && !entry.pages
+                && (!entry.graded || (entry.regressed && child().is_none_or(ended_without_effect)))
         }
-        EntryState::Undoing => child().is_none_or(|c| !c.state.is_before_claim() && c.state != EntryState::Claimed),
-        EntryState::RolledBack => {
-            child().is_none_or(|c| s.truth.landed[c.id.restore_epoch as usize][c.id.slot as usize] == 0 && !c.by_content)
+        EntryState::Undoing => {
+            child().is_none_or(|c| !c.state.is_before_claim() && c.state != EntryState::Claimed)
         }
+        EntryState::RolledBack => child().is_none_or(|c| {
+            s.truth.landed[c.id.restore_epoch as usize][c.id.slot as usize] == 0 && !c.by_content
+        }),
         EntryState::UndoFailed | EntryState::Inconclusive => false,
         _ => harm,
     }
 }
 
 const fn ended_without_effect(undo: Entry) -> bool {
-    matches!(undo.state, EntryState::Denied | EntryState::Expired | EntryState::Cancelled | EntryState::Failed)
+    matches!(
+        undo.state,
+        EntryState::Denied | EntryState::Expired | EntryState::Cancelled | EntryState::Failed
+    )
 }

@@ -30,7 +30,11 @@ pub struct Reading {
 impl Sink {
     #[must_use]
     pub const fn read(&self) -> Reading {
-        Reading { version: self.version, generation: self.generation, content: self.content }
+        Reading {
+            version: self.version,
+            generation: self.generation,
+            content: self.content,
+        }
     }
 
     /// Returns true if the target accepts a write: the version must match (compare-and-set), and

@@ -54,7 +54,9 @@ impl State {
     /// there are no proposals.
     #[must_use]
     pub fn start(setup: &Setup) -> Self {
-        let severe = (0..setup.acts.len()).filter(|a| setup.acts[*a].severe).fold(0, |bits, a| bits | 1 << a);
+        let severe = (0..setup.acts.len())
+            .filter(|a| setup.acts[*a].severe)
+            .fold(0, |bits, a| bits | 1 << a);
         let mut actuators = [Actuator::default(); ACTUATORS];
         actuators[0].epoch = 1;
         let mut observers = [Observer::default(); OBSERVERS];

@@ -19,14 +19,32 @@ pub struct Switch {
     pub steps: usize,
 }
 
-const fn switch(rule: Rule, masked_by: &'static [Rule], setup: Setup, breaks: Invariant, steps: usize) -> Switch {
-    Switch { rule, masked_by, setup, breaks, steps }
+const fn switch(
+    rule: Rule,
+    masked_by: &'static [Rule],
+    setup: Setup,
+    breaks: Invariant,
+    steps: usize,
+) -> Switch {
+    Switch {
+        rule,
+        masked_by,
+        setup,
+        breaks,
+        steps,
+    }
 }
 
 pub const ALL: &[Switch] = &[
     switch(Rule::M1, &[], c::PROOF, Invariant::I6, 8),
     switch(Rule::M2, &[], c::PROOF, Invariant::I6, 7),
-    switch(Rule::M3, &[Rule::SinkToken], c::SUCCESSION, Invariant::I3, 9),
+    switch(
+        Rule::M3,
+        &[Rule::SinkToken],
+        c::SUCCESSION,
+        Invariant::I3,
+        9,
+    ),
     switch(Rule::M4, &[Rule::M3], c::PROOF, Invariant::I6, 8),
     switch(Rule::M5, &[], c::UNDO, Invariant::Undo, 12),
     switch(Rule::M6, &[], c::SEVERITY, Invariant::I7, 4),
@@ -37,7 +55,13 @@ pub const ALL: &[Switch] = &[
     switch(Rule::M9Order, &[], c::FACTS, Invariant::I4, 9),
     switch(Rule::M10, &[], c::BUDGET, Invariant::I4, 11),
     switch(Rule::M11, &[], c::COOLDOWN, Invariant::I5, 8),
-    switch(Rule::M12, &[Rule::Succession], c::DEADLINES, Invariant::I1, 5),
+    switch(
+        Rule::M12,
+        &[Rule::Succession],
+        c::DEADLINES,
+        Invariant::I1,
+        5,
+    ),
     switch(Rule::M13Epochs, &[], c::RESTORE, Invariant::I2, 16),
     switch(Rule::M13Epochs, &[], c::OBSERVERS, Invariant::I10, 9),
     switch(Rule::M13Fences, &[], c::RESTORE_WAIVED, Invariant::I6, 12),
@@ -55,36 +79,86 @@ pub const ALL: &[Switch] = &[
     switch(Rule::ProveGranted, &[], c::OLD_JOURNAL, Invariant::I1, 14),
     switch(Rule::UndoAsksAnew, &[], c::BUDGET, Invariant::I4, 20),
     switch(Rule::UndoAsksFresh, &[], c::BUDGET, Invariant::I4, 26),
-    switch(Rule::StopOnlyTightens, &[], c::STOP_KEEPING, Invariant::Stop, 11),
+    switch(
+        Rule::StopOnlyTightens,
+        &[],
+        c::STOP_KEEPING,
+        Invariant::Stop,
+        11,
+    ),
     switch(Rule::ReleaseNamesStop, &[], c::STOP, Invariant::Stop, 4),
     switch(Rule::LaterWriteFence, &[], c::TWO_WRITES, Invariant::I6, 9),
     switch(Rule::LaterWriteFence, &[], c::TWO_TARGETS, Invariant::I6, 9),
     switch(Rule::JournalKept, &[], c::RESTORE, Invariant::I10, 16),
-    switch(Rule::OwnWhileReserved, &[], c::BUDGET_UNKNOWN, Invariant::I4, 15),
+    switch(
+        Rule::OwnWhileReserved,
+        &[],
+        c::BUDGET_UNKNOWN,
+        Invariant::I4,
+        15,
+    ),
     switch(Rule::OwnWhileReserved, &[], c::BUDGET, Invariant::I4, 14),
     switch(Rule::GuardAtClaim, &[], c::GUARDS, Invariant::I13, 4),
     switch(Rule::UnknownIsGuarded, &[], c::GUARDS, Invariant::I13, 5),
-    switch(Rule::WithdrawUnclaimed, &[], c::WITHDRAWAL, Invariant::Withdrawn, 10),
-    switch(Rule::WithdrawInOffice, &[], c::WITHDRAWAL, Invariant::Withdrawn, 7),
-    switch(Rule::LateHarmOfSavings, &[], c::LATE_UNDO, Invariant::Undo, 8),
+    switch(
+        Rule::WithdrawUnclaimed,
+        &[],
+        c::WITHDRAWAL,
+        Invariant::Withdrawn,
+        10,
+    ),
+    switch(
+        Rule::WithdrawInOffice,
+        &[],
+        c::WITHDRAWAL,
+        Invariant::Withdrawn,
+        7,
+    ),
+    switch(
+        Rule::LateHarmOfSavings,
+        &[],
+        c::LATE_UNDO,
+        Invariant::Undo,
+        8,
+    ),
     switch(Rule::LateHarmPages, &[], c::LATE_UNDO, Invariant::I10, 10),
     switch(Rule::M5, &[], c::LATE_UNDO, Invariant::Undo, 12),
-    switch(Rule::LateUndoAsksAgain, &[], c::LATE_BUDGET, Invariant::I4, 24),
+    switch(
+        Rule::LateUndoAsksAgain,
+        &[],
+        c::LATE_BUDGET,
+        Invariant::I4,
+        24,
+    ),
 ];
 
 impl Switch {
     /// Returns the configuration with the rule and the rules that mask it turned off.
     #[must_use]
     pub fn off(&self) -> Setup {
-        let rules = self.masked_by.iter().fold(self.setup.rules.without(self.rule), |rules, rule| rules.without(*rule));
-        Setup { rules, ..self.setup }
+        let rules = self
+            .masked_by
+            .iter()
+            .fold(self.setup.rules.without(self.rule), |rules, rule| {
+                rules.without(*rule)
+            });
+        Setup {
+            rules,
+            ..self.setup
+        }
     }
 
     /// Returns the configuration with the rule on and the rules that mask it off. The rule alone
     /// must then prevent the violation.
     #[must_use]
     pub fn on(&self) -> Setup {
-        let rules = self.masked_by.iter().fold(self.setup.rules, |rules, rule| rules.without(*rule));
-        Setup { rules, ..self.setup }
+        let rules = self
+            .masked_by
+            .iter()
+            .fold(self.setup.rules, |rules, rule| rules.without(*rule));
+        Setup {
+            rules,
+            ..self.setup
+        }
     }
 }

@@ -5,15 +5,36 @@ use crate::setup::{Act, Bounds, Phase, Setup};
 use crate::witness::Witness;
 
 const NONE: Bounds = Setup::BLANK.bounds;
-const SAME_TARGET: &[Act] = &[Act::PLAIN, Act { agent: 1, group: 1, ..Act::PLAIN }];
+const SAME_TARGET: &[Act] = &[
+    Act::PLAIN,
+    Act {
+        agent: 1,
+        group: 1,
+        ..Act::PLAIN
+    },
+];
 
 /// Two actions on one target, combined with failover, other writers, timeouts,
 /// resolutions, regressions and undos.
 pub const ONE_TARGET: Setup = Setup {
     name: "wide: one target",
     acts: SAME_TARGET,
-    bounds: Bounds { registrations: 1, foreign_writes: 1, deadlines: true, resolves: 1, grades: true, regressions: true, undos: 1, ..NONE },
-    witnesses: &[Witness::TwoClaims, Witness::RolledBack, Witness::UndoFailed, Witness::ResolvedThenFenced],
+    bounds: Bounds {
+        registrations: 1,
+        foreign_writes: 1,
+        deadlines: true,
+        resolves: 1,
+        grades: true,
+        regressions: true,
+        undos: 1,
+        ..NONE
+    },
+    witnesses: &[
+        Witness::TwoClaims,
+        Witness::RolledBack,
+        Witness::UndoFailed,
+        Witness::ResolvedThenFenced,
+    ],
     states_min: 6_000_000,
     ..Setup::BLANK
 };
@@ -35,7 +56,12 @@ pub const STOPPED: Setup = Setup {
         undos: 1,
         ..NONE
     },
-    witnesses: &[Witness::ClaimAfterRelease, Witness::RolledBack, Witness::UndoneUnderStop, Witness::Stopped],
+    witnesses: &[
+        Witness::ClaimAfterRelease,
+        Witness::RolledBack,
+        Witness::UndoneUnderStop,
+        Witness::Stopped,
+    ],
     states_min: 900_000,
     ..Setup::BLANK
 };
@@ -44,12 +70,35 @@ pub const STOPPED: Setup = Setup {
 pub const BUDGET: Setup = Setup {
     name: "wide: budget",
     acts: &[
-        Act { cost: 1, ..Act::PLAIN },
-        Act { agent: 1, group: 1, scopes: 2, writes: &[1], cost: 1, ..Act::PLAIN },
-        Act { agent: 1, group: 2, scopes: 2, writes: &[1], cost: 1, ..Act::PLAIN },
+        Act {
+            cost: 1,
+            ..Act::PLAIN
+        },
+        Act {
+            agent: 1,
+            group: 1,
+            scopes: 2,
+            writes: &[1],
+            cost: 1,
+            ..Act::PLAIN
+        },
+        Act {
+            agent: 1,
+            group: 2,
+            scopes: 2,
+            writes: &[1],
+            cost: 1,
+            ..Act::PLAIN
+        },
     ],
     budget: 2,
-    bounds: Bounds { readings: 2, heals: true, deadlines: true, resolves: 1, ..NONE },
+    bounds: Bounds {
+        readings: 2,
+        heals: true,
+        deadlines: true,
+        resolves: 1,
+        ..NONE
+    },
     witnesses: &[Witness::SideBySide, Witness::Indeterminate],
     states_min: 900_000,
     ..Setup::BLANK
@@ -58,8 +107,26 @@ pub const BUDGET: Setup = Setup {
 /// Two actions with a budget of one, and facts that expire.
 pub const FACTS: Setup = Setup {
     name: "wide: facts",
-    acts: &[Act { cost: 1, ..Act::PLAIN }, Act { agent: 1, group: 1, scopes: 2, writes: &[1], cost: 1, ..Act::PLAIN }],
-    bounds: Bounds { ticks: 2, readings: 3, heals: true, ..NONE },
+    acts: &[
+        Act {
+            cost: 1,
+            ..Act::PLAIN
+        },
+        Act {
+            agent: 1,
+            group: 1,
+            scopes: 2,
+            writes: &[1],
+            cost: 1,
+            ..Act::PLAIN
+        },
+    ],
+    bounds: Bounds {
+        ticks: 2,
+        readings: 3,
+        heals: true,
+        ..NONE
+    },
     witnesses: &[Witness::TwoClaims],
     states_min: 400_000,
     ..Setup::BLANK
@@ -70,10 +137,28 @@ pub const SCOPES: Setup = Setup {
     name: "wide: scopes",
     acts: &[
         Act::PLAIN,
-        Act { agent: 1, group: 1, scopes: 2, writes: &[1], ..Act::PLAIN },
-        Act { agent: 1, group: 2, scopes: 3, writes: &[0, 1], priority: 1, ..Act::PLAIN },
+        Act {
+            agent: 1,
+            group: 1,
+            scopes: 2,
+            writes: &[1],
+            ..Act::PLAIN
+        },
+        Act {
+            agent: 1,
+            group: 2,
+            scopes: 3,
+            writes: &[0, 1],
+            priority: 1,
+            ..Act::PLAIN
+        },
     ],
-    bounds: Bounds { registrations: 1, deadlines: true, expiry: true, ..NONE },
+    bounds: Bounds {
+        registrations: 1,
+        deadlines: true,
+        expiry: true,
+        ..NONE
+    },
     witnesses: &[Witness::SideBySide, Witness::BothScopes, Witness::Preempted],
     states_min: 1_000_000,
     ..Setup::BLANK
@@ -83,8 +168,25 @@ pub const SCOPES: Setup = Setup {
 /// other writers and timeouts.
 pub const WRITES: Setup = Setup {
     name: "wide: two writes",
-    acts: &[Act { writes: &[0, 0], ..Act::PLAIN }, Act { agent: 1, group: 1, ..Act::PLAIN }],
-    bounds: Bounds { registrations: 1, crashes: 1, foreign_writes: 1, deadlines: true, resolves: 1, ..NONE },
+    acts: &[
+        Act {
+            writes: &[0, 0],
+            ..Act::PLAIN
+        },
+        Act {
+            agent: 1,
+            group: 1,
+            ..Act::PLAIN
+        },
+    ],
+    bounds: Bounds {
+        registrations: 1,
+        crashes: 1,
+        foreign_writes: 1,
+        deadlines: true,
+        resolves: 1,
+        ..NONE
+    },
     witnesses: &[Witness::BothWrites, Witness::PartUndone, Witness::TwoClaims],
     states_min: 1_500_000,
     ..Setup::BLANK
@@ -93,8 +195,24 @@ pub const WRITES: Setup = Setup {
 /// A restore, combined with timeouts, other writers and resolutions.
 pub const RESTORED: Setup = Setup {
     name: "wide: restore",
-    acts: &[Act::PLAIN, Act { agent: 1, restore_epochs: 2, ..Act::PLAIN }],
-    bounds: Bounds { restores: 1, releases: 1, promotions: 1, registrations: 1, foreign_writes: 1, deadlines: true, resolves: 1, ..NONE },
+    acts: &[
+        Act::PLAIN,
+        Act {
+            agent: 1,
+            restore_epochs: 2,
+            ..Act::PLAIN
+        },
+    ],
+    bounds: Bounds {
+        restores: 1,
+        releases: 1,
+        promotions: 1,
+        registrations: 1,
+        foreign_writes: 1,
+        deadlines: true,
+        resolves: 1,
+        ..NONE
+    },
     witnesses: &[Witness::ClaimAfterRestore, Witness::FoundInJournal],
     states_min: 800_000,
     ..Setup::BLANK

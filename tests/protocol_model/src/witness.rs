@@ -72,96 +72,195 @@ impl Witness {
     #[must_use]
     pub fn property(self) -> Property<Setup> {
         match self {
-            Self::Applied => Property::sometimes("an action is applied", |_, s: &State| any_in_state(s, EntryState::Observing)),
-            Self::ProvenAbsent => {
-                Property::sometimes("absence is proven", |_, s: &State| any_in_state(s, EntryState::Failed) && !any_resolved(s))
-            }
-            Self::Indeterminate => Property::sometimes("an outcome is unknown", |_, s: &State| any_in_state(s, EntryState::Indeterminate)),
-            Self::TwoClaims => Property::sometimes("two actions are claimed", |_, s: &State| claims(s, 0) >= 2),
-            Self::SideBySide => Property::sometimes("two claims are open at once", |_, s: &State| {
-                entries(s).filter(|e| e.state == EntryState::Claimed).count() >= 2
+            Self::Applied => Property::sometimes("an action is applied", |_, s: &State| {
+                any_in_state(s, EntryState::Observing)
             }),
-            Self::Settled => {
-                Property::sometimes("an action settles", |_, s: &State| entries(s).any(|e| e.state == EntryState::Settled && e.graded))
+            Self::ProvenAbsent => Property::sometimes("absence is proven", |_, s: &State| {
+                any_in_state(s, EntryState::Failed) && !any_resolved(s)
+            }),
+            Self::Indeterminate => Property::sometimes("an outcome is unknown", |_, s: &State| {
+                any_in_state(s, EntryState::Indeterminate)
+            }),
+            Self::TwoClaims => {
+                Property::sometimes("two actions are claimed", |_, s: &State| claims(s, 0) >= 2)
             }
-            Self::RolledBack => Property::sometimes("a regression is undone", |_, s: &State| any_in_state(s, EntryState::RolledBack)),
-            Self::UndoFailed => Property::sometimes("an undo fails and pages", |_, s: &State| any_in_state(s, EntryState::UndoFailed)),
-            Self::PartUndone => Property::sometimes("a partially applied action is undone", |setup: &Setup, s: &State| {
-                entries(s).any(|e| {
-                    e.state == EntryState::RolledBack && usize::from(e.landed.count_ones() as u8) < setup.act(e.id.slot).writes.len()
+            Self::SideBySide => {
+                Property::sometimes("two claims are open at once", |_, s: &State| {
+                    entries(s)
+                        .filter(|e| e.state == EntryState::Claimed)
+                        .count()
+                        >= 2
                 })
+            }
+            Self::Settled => Property::sometimes("an action settles", |_, s: &State| {
+                entries(s).any(|e| e.state == EntryState::Settled && e.graded)
             }),
-            Self::ApprovedClaim => Property::sometimes("an approved action is claimed", |_, s: &State| {
-                entries(s).any(|e| e.claim.is_some() && e.approval.is_some())
+            Self::RolledBack => Property::sometimes("a regression is undone", |_, s: &State| {
+                any_in_state(s, EntryState::RolledBack)
             }),
-            Self::ClaimAfterRelease => Property::sometimes("an action is claimed after a STOP", |_, s: &State| {
-                entries(s).any(|e| e.claim.is_some() && e.stop_epoch > 0)
+            Self::UndoFailed => Property::sometimes("an undo fails and pages", |_, s: &State| {
+                any_in_state(s, EntryState::UndoFailed)
             }),
-            Self::Preempted => Property::sometimes("an action with higher priority preempts another", |setup: &Setup, s: &State| {
-                let gone = entries(s).find(|e| e.state == EntryState::Cancelled && e.token != 0);
-                gone.is_some_and(|g| entries(s).any(|e| e.claim.is_some() && setup.act(e.id.slot).priority < setup.act(g.id.slot).priority))
-            }),
-            Self::BothScopes => {
-                Property::sometimes("an action with two scopes follows one with a single scope", |setup: &Setup, s: &State| {
+            Self::PartUndone => Property::sometimes(
+                "a partially applied action is undone",
+                |setup: &Setup, s: &State| {
+                    entries(s).any(|e| {
+                        e.state == EntryState::RolledBack
+                            && usize::from(e.landed.count_ones() as u8)
+                                < setup.act(e.id.slot).writes.len()
+                    })
+                },
+            ),
+            Self::ApprovedClaim => {
+                Property::sometimes("an approved action is claimed", |_, s: &State| {
+                    entries(s).any(|e| e.claim.is_some() && e.approval.is_some())
+                })
+            }
+            Self::ClaimAfterRelease => {
+                Property::sometimes("an action is claimed after a STOP", |_, s: &State| {
+                    entries(s).any(|e| e.claim.is_some() && e.stop_epoch > 0)
+                })
+            }
+            Self::Preempted => Property::sometimes(
+                "an action with higher priority preempts another",
+                |setup: &Setup, s: &State| {
+                    let gone =
+                        entries(s).find(|e| e.state == EntryState::Cancelled && e.token != 0);
+                    gone.is_some_and(|g| {
+                        entries(s).any(|e| {
+                            e.claim.is_some()
+                                && setup.act(e.id.slot).priority < setup.act(g.id.slot).priority
+                        })
+                    })
+                },
+            ),
+            Self::BothScopes => Property::sometimes(
+                "an action with two scopes follows one with a single scope",
+                |setup: &Setup, s: &State| {
                     let wide = |slot: u8| setup.act(slot).scopes.count_ones() > 1;
-                    let first = entries(s).filter(|e| e.claim.is_some() && !wide(e.id.slot)).map(|e| e.token).min();
-                    entries(s).any(|e| e.claim.is_some() && wide(e.id.slot) && first.is_some_and(|f| f < e.token))
+                    let first = entries(s)
+                        .filter(|e| e.claim.is_some() && !wide(e.id.slot))
+                        .map(|e| e.token)
+                        .min();
+                    entries(s).any(|e| {
+                        e.claim.is_some() && wide(e.id.slot) && first.is_some_and(|f| f < e.token)
+                    })
+                },
+            ),
+            Self::ClaimAfterCooldown => Property::sometimes(
+                "an action follows one of its kind",
+                |setup: &Setup, s: &State| {
+                    entries(s)
+                        .filter(|e| e.claim.is_some() && !is_undo(e.id.slot))
+                        .any(|e| {
+                            entries(s).any(|o| {
+                                o.id.slot != e.id.slot
+                                    && o.claim.is_some()
+                                    && o.state == EntryState::Settled
+                                    && setup.act(o.id.slot).group == setup.act(e.id.slot).group
+                            })
+                        })
+                },
+            ),
+            Self::SecondObserverFacts => Property::sometimes(
+                "an action is claimed on a second observer's facts",
+                |_, s: &State| {
+                    s.coordinator.facts.is_some_and(|f| f.epoch > 1)
+                        && any_in_state(s, EntryState::Claimed)
+                },
+            ),
+            Self::SecondObserverGrade => {
+                Property::sometimes("a second observer grades", |_, s: &State| {
+                    s.coordinator.observer_epoch > 1
+                        && entries(s).any(|e| e.state == EntryState::Settled && e.graded)
                 })
             }
-            Self::ClaimAfterCooldown => Property::sometimes("an action follows one of its kind", |setup: &Setup, s: &State| {
-                entries(s).filter(|e| e.claim.is_some() && !is_undo(e.id.slot)).any(|e| {
-                    entries(s).any(|o| {
-                        o.id.slot != e.id.slot
-                            && o.claim.is_some()
-                            && o.state == EntryState::Settled
-                            && setup.act(o.id.slot).group == setup.act(e.id.slot).group
+            Self::TakenOver => Property::sometimes("a second actuator reports", |_, s: &State| {
+                entries(s).any(|e| {
+                    e.fenced
+                        && e.claim
+                            .is_some_and(|c| c.epoch != s.coordinator.actuator_epoch)
+                })
+            }),
+            Self::ClaimAfterRestore => {
+                Property::sometimes("an action is claimed after a restore", |_, s: &State| {
+                    claims(s, 1) > 0
+                })
+            }
+            Self::FoundInJournal => {
+                Property::sometimes("a lost claim is found in a journal", |_, s: &State| {
+                    s.coordinator.restore_epoch == 1
+                        && entries(s).any(|e| {
+                            e.state == EntryState::Indeterminate
+                                && e.claim.is_some_and(|c| c.epoch == 0)
+                        })
+                })
+            }
+            Self::AfterOther => {
+                Property::sometimes("an action follows other automation", |_, s: &State| {
+                    s.counts.other_leases > 0
+                        && entries(s).any(|e| e.landed != 0)
+                        && s.sinks[0].generation > 1
+                })
+            }
+            Self::ResolvedThenFenced => Property::sometimes(
+                "a resolved scope is fenced and passes on",
+                |_, s: &State| entries(s).any(|e| e.resolved && e.fenced) && claims(s, 0) >= 2,
+            ),
+            Self::AbsentLater => {
+                Property::sometimes("absence is proven on a later version", |_, s: &State| {
+                    let moved = |e: crate::coordinator::Entry| {
+                        e.claim
+                            .is_some_and(|c| s.sinks[0].version > c.before[0].version + 1)
+                    };
+                    entries(s).any(|e| e.state == EntryState::Failed && !e.resolved && moved(e))
+                })
+            }
+            Self::UndoneUnderStop => Property::sometimes(
+                "an undo lands under a STOP that allows undos",
+                |_, s: &State| {
+                    s.coordinator.stopped
+                        && entries(s).any(|e| {
+                            is_undo(e.id.slot)
+                                && e.landed != 0
+                                && e.stop_epoch == s.coordinator.stop_epoch
+                        })
+                },
+            ),
+            Self::Stopped => {
+                Property::sometimes("all claims end under STOP", |setup, s: &State| {
+                    is_shown_stopped(setup, s) && entries(s).any(|e| e.claim.is_some())
+                })
+            }
+            Self::WithdrawnForNext => Property::sometimes(
+                "an approved action is withdrawn and another is claimed",
+                |_, s: &State| {
+                    let withdrawn = |e: crate::coordinator::Entry| {
+                        e.approval.is_some() && s.truth.withdrawn[0] & (1 << e.id.slot) != 0
+                    };
+                    entries(s).any(withdrawn) && claims(s, 0) > 0
+                },
+            ),
+            Self::UndoneLate => {
+                Property::sometimes("a settled action is undone", |_, s: &State| {
+                    let is_settled = |slot: u8| {
+                        s.coordinator.entries[slot as usize]
+                            .is_some_and(|e| e.state == EntryState::Settled)
+                    };
+                    entries(s).any(|e| {
+                        is_undo(e.id.slot) && e.landed != 0 && is_settled(parent_of(e.id.slot))
                     })
                 })
-            }),
-            Self::SecondObserverFacts => Property::sometimes("an action is claimed on a second observer's facts", |_, s: &State| {
-                s.coordinator.facts.is_some_and(|f| f.epoch > 1) && any_in_state(s, EntryState::Claimed)
-            }),
-            Self::SecondObserverGrade => Property::sometimes("a second observer grades", |_, s: &State| {
-                s.coordinator.observer_epoch > 1 && entries(s).any(|e| e.state == EntryState::Settled && e.graded)
-            }),
-            Self::TakenOver => Property::sometimes("a second actuator reports", |_, s: &State| {
-                entries(s).any(|e| e.fenced && e.claim.is_some_and(|c| c.epoch != s.coordinator.actuator_epoch))
-            }),
-            Self::ClaimAfterRestore => Property::sometimes("an action is claimed after a restore", |_, s: &State| claims(s, 1) > 0),
-            Self::FoundInJournal => Property::sometimes("a lost claim is found in a journal", |_, s: &State| {
-                s.coordinator.restore_epoch == 1
-                    && entries(s).any(|e| e.state == EntryState::Indeterminate && e.claim.is_some_and(|c| c.epoch == 0))
-            }),
-            Self::AfterOther => Property::sometimes("an action follows other automation", |_, s: &State| {
-                s.counts.other_leases > 0 && entries(s).any(|e| e.landed != 0) && s.sinks[0].generation > 1
-            }),
-            Self::ResolvedThenFenced => Property::sometimes("a resolved scope is fenced and passes on", |_, s: &State| {
-                entries(s).any(|e| e.resolved && e.fenced) && claims(s, 0) >= 2
-            }),
-            Self::AbsentLater => Property::sometimes("absence is proven on a later version", |_, s: &State| {
-                let moved = |e: crate::coordinator::Entry| e.claim.is_some_and(|c| s.sinks[0].version > c.before[0].version + 1);
-                entries(s).any(|e| e.state == EntryState::Failed && !e.resolved && moved(e))
-            }),
-            Self::UndoneUnderStop => Property::sometimes("an undo lands under a STOP that allows undos", |_, s: &State| {
-                s.coordinator.stopped && entries(s).any(|e| is_undo(e.id.slot) && e.landed != 0 && e.stop_epoch == s.coordinator.stop_epoch)
-            }),
-            Self::Stopped => Property::sometimes("all claims end under STOP", |setup, s: &State| {
-                is_shown_stopped(setup, s) && entries(s).any(|e| e.claim.is_some())
-            }),
-            Self::WithdrawnForNext => Property::sometimes("an approved action is withdrawn and another is claimed", |_, s: &State| {
-                let withdrawn = |e: crate::coordinator::Entry| e.approval.is_some() && s.truth.withdrawn[0] & (1 << e.id.slot) != 0;
-                entries(s).any(withdrawn) && claims(s, 0) > 0
-            }),
-            Self::UndoneLate => Property::sometimes("a settled action is undone", |_, s: &State| {
-                let is_settled = |slot: u8| s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Settled);
-                entries(s).any(|e| is_undo(e.id.slot) && e.landed != 0 && is_settled(parent_of(e.id.slot)))
-            }),
-            Self::LateHarmPaged => Property::sometimes("harm found after a good grade pages a person", |_, s: &State| {
-                entries(s).any(|e| e.state == EntryState::Settled && e.regressed && e.pages)
-            }),
-            Self::BothWrites => {
-                Property::sometimes("two writes land", |_, s: &State| entries(s).any(|e| e.landed == 3 && e.state == EntryState::Observing))
             }
+            Self::LateHarmPaged => Property::sometimes(
+                "harm found after a good grade pages a person",
+                |_, s: &State| {
+                    entries(s).any(|e| e.state == EntryState::Settled && e.regressed && e.pages)
+                },
+            ),
+            Self::BothWrites => Property::sometimes("two writes land", |_, s: &State| {
+                entries(s).any(|e| e.landed == 3 && e.state == EntryState::Observing)
+            }),
         }
     }
 }
@@ -179,5 +278,9 @@ fn any_resolved(s: &State) -> bool {
 }
 
 fn claims(s: &State, restore_epoch: usize) -> usize {
-    s.truth.claimed_by[restore_epoch].iter().take(ACTS).filter(|c| **c != 0).count()
+    s.truth.claimed_by[restore_epoch]
+        .iter()
+        .take(ACTS)
+        .filter(|c| **c != 0)
+        .count()
 }

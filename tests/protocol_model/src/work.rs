@@ -15,18 +15,29 @@ pub struct Write {
 /// Returns an entry's writes, in order. An undo has one for each target that its parent changed.
 pub fn writes_of(setup: &Setup, s: &State, slot: u8) -> impl Iterator<Item = Write> + Clone {
     let targets = setup.act(slot).writes;
-    let parent = if is_undo(slot) { s.coordinator.entries[parent_of(slot) as usize] } else { None };
+    let parent = if is_undo(slot) {
+        s.coordinator.entries[parent_of(slot) as usize]
+    } else {
+        None
+    };
     let undo = is_undo(slot);
     (0..targets.len()).filter_map(move |write| {
         let sink = targets[write];
         if !undo {
-            return Some(Write { sink, content: value(slot, write as u8) });
+            return Some(Write {
+                sink,
+                content: value(slot, write as u8),
+            });
         }
         let parent = parent?;
         let again = targets[..write].contains(&sink);
-        let landed = (0..targets.len()).any(|w| targets[w] == sink && parent.landed & (1 << w) != 0);
+        let landed =
+            (0..targets.len()).any(|w| targets[w] == sink && parent.landed & (1 << w) != 0);
         let before = parent.claim?.before[sink as usize];
-        (landed && !again).then_some(Write { sink, content: before.content })
+        (landed && !again).then_some(Write {
+            sink,
+            content: before.content,
+        })
     })
 }
 
@@ -36,7 +47,10 @@ pub fn writes_of(setup: &Setup, s: &State, slot: u8) -> impl Iterator<Item = Wri
 pub fn after_value(setup: &Setup, s: &State, parent: u8, sink: u8) -> Option<u8> {
     let landed = s.coordinator.entries[parent as usize]?.landed;
     let targets = setup.act(parent).writes;
-    (0..targets.len() as u8).rev().find(|w| targets[*w as usize] == sink && landed & (1 << w) != 0).map(|w| value(parent, w))
+    (0..targets.len() as u8)
+        .rev()
+        .find(|w| targets[*w as usize] == sink && landed & (1 << w) != 0)
+        .map(|w| value(parent, w))
 }
 
 /// What the targets show about an entry's writes.
@@ -54,11 +68,17 @@ pub struct WriteEvidence {
 /// shows that a write landed.
 #[must_use]
 pub fn read_targets(setup: &Setup, s: &State, id: Id) -> WriteEvidence {
-    let mut seen = WriteEvidence { landed: 0, by_content: false, missing: None };
+    let mut seen = WriteEvidence {
+        landed: 0,
+        by_content: false,
+        missing: None,
+    };
     let writes = writes_of(setup, s, id.slot);
     for (index, write) in writes.clone().enumerate() {
         let target = s.sinks[write.sink as usize];
-        let stamped = target.stamp.is_some_and(|stamp| stamp.looks_like(id, setup.rules));
+        let stamped = target
+            .stamp
+            .is_some_and(|stamp| stamp.looks_like(id, setup.rules));
         // With several writes to one target, the stamp proves only the first one. The last one must
         // be visible in the content.
         let follows = writes.clone().take(index).any(|w| w.sink == write.sink);

@@ -11,7 +11,9 @@ use crate::state::State;
 
 /// Another writer changes a target.
 pub fn foreign_write(setup: &Setup, s: &mut State, sink: usize, equal: bool) -> bool {
-    if s.counts.foreign_writes == setup.bounds.foreign_writes || (equal && !setup.bounds.foreign_equal) {
+    if s.counts.foreign_writes == setup.bounds.foreign_writes
+        || (equal && !setup.bounds.foreign_equal)
+    {
         return false;
     }
     s.counts.foreign_writes += 1;
@@ -32,13 +34,19 @@ pub fn status_write(setup: &Setup, s: &mut State, sink: usize) -> bool {
 
 /// Other automation takes a lease and sends a write with its token, without a version condition.
 pub fn other_takes(setup: &Setup, s: &mut State, scope: usize) -> bool {
-    if s.counts.other_leases == setup.bounds.other_leases || s.coordinator.leases[scope].is_some() || s.coordinator.gates.is_some() {
+    if s.counts.other_leases == setup.bounds.other_leases
+        || s.coordinator.leases[scope].is_some()
+        || s.coordinator.gates.is_some()
+    {
         return false;
     }
     s.counts.other_leases += 1;
     let token = next_token(setup, s);
     take(s, scope, Holder::Other(token), token);
-    s.network.send(Message::OtherWrite { sink: scope as u8, token });
+    s.network.send(Message::OtherWrite {
+        sink: scope as u8,
+        token,
+    });
     true
 }
 
@@ -48,7 +56,8 @@ pub fn other_write(setup: &Setup, s: &mut State, sink: u8, token: u8) -> bool {
     if !target.accepts(setup.rules, token, target.version) || target.content == FOREIGN {
         return false;
     }
-    s.broken.record_if(Invariant::I3, token < s.truth.accepted[sink as usize]);
+    s.broken
+        .record_if(Invariant::I3, token < s.truth.accepted[sink as usize]);
     target.written_by_others(FOREIGN);
     target.token = token;
     s.truth.accepted[sink as usize] = s.truth.accepted[sink as usize].max(token);
@@ -60,7 +69,8 @@ pub fn lease_expires(setup: &Setup, s: &mut State, scope: usize) -> bool {
     let ends = match s.coordinator.leases[scope] {
         Some(Holder::Other(_)) => true,
         Some(Holder::Entry(slot)) => {
-            let claimed = s.coordinator.entries[slot as usize].is_some_and(|e| e.state.is_unresolved());
+            let claimed =
+                s.coordinator.entries[slot as usize].is_some_and(|e| e.state.is_unresolved());
             claimed && !setup.rules.has(Rule::LeaseCoversClaim)
         }
         None => false,
@@ -83,7 +93,10 @@ pub const fn tick(setup: &Setup, s: &mut State) -> bool {
 /// An agent reads its evidence. It asks for the coordinator time first.
 pub fn read_evidence(setup: &Setup, s: &mut State, slot: u8) -> bool {
     let place = slot as usize;
-    if setup.bounds.ticks == 0 || s.evidence[place].is_some() || s.coordinator.entries[place].is_some() {
+    if setup.bounds.ticks == 0
+        || s.evidence[place].is_some()
+        || s.coordinator.entries[place].is_some()
+    {
         return false;
     }
     s.evidence[place] = Some(s.coordinator.clock);
@@ -92,7 +105,9 @@ pub fn read_evidence(setup: &Setup, s: &mut State, slot: u8) -> bool {
 
 /// An observer registers.
 pub fn register_observer(setup: &Setup, s: &mut State, observer: usize) -> bool {
-    if s.counts.observer_registrations == setup.bounds.observer_registrations || s.observers[observer].epoch != 0 {
+    if s.counts.observer_registrations == setup.bounds.observer_registrations
+        || s.observers[observer].epoch != 0
+    {
         return false;
     }
     s.counts.observer_registrations += 1;
@@ -108,18 +123,31 @@ pub fn begin_reading(setup: &Setup, s: &mut State, observer: usize) -> bool {
     }
     s.counts.readings += 1;
     let reserved = crate::coordinator::limits::reserved(setup, s);
-    s.observers[observer].begun = Some(PendingReading { echo: s.coordinator.clock, releases: s.coordinator.releases, reserved });
+    s.observers[observer].begun = Some(PendingReading {
+        echo: s.coordinator.clock,
+        releases: s.coordinator.releases,
+        reserved,
+    });
     true
 }
 
 /// The observer reads the cluster and posts the facts. It attributes pods that are down without
 /// a reservation to others.
 pub fn read(setup: &Setup, s: &mut State, observer: usize) -> bool {
-    let Some(begun) = s.observers[observer].begun.take() else { return false };
+    let Some(begun) = s.observers[observer].begun.take() else {
+        return false;
+    };
     s.observers[observer].seq += 1;
-    let own = if setup.rules.has(Rule::OwnWhileReserved) { begun.reserved } else { u8::MAX };
+    let own = if setup.rules.has(Rule::OwnWhileReserved) {
+        begun.reserved
+    } else {
+        u8::MAX
+    };
     let leftover = s.truth.down & !own;
-    let left: u8 = (0..setup.acts.len()).filter(|a| leftover & (1 << a) != 0).map(|a| setup.acts[a].cost).sum();
+    let left: u8 = (0..setup.acts.len())
+        .filter(|a| leftover & (1 << a) != 0)
+        .map(|a| setup.acts[a].cost)
+        .sum();
     s.network.send(Message::Facts(Facts {
         epoch: s.observers[observer].epoch,
         seq: s.observers[observer].seq,

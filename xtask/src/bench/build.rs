@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 /// Where the programs are and how they were built.
 pub struct Programs {
-    /// The `picket` executable. It starts `picket-lab` from the same folder for benchmarks and evaluations.
+    /// The `picket` executable. It starts `picket-lab` from the same folder for benchmarks and
+    /// evaluations.
     pub picket: PathBuf,
     /// The program that puts the same load on etcd.
     pub etcd_bench: PathBuf,
@@ -23,22 +24,49 @@ pub struct Programs {
 /// Returns an error if they do not compile.
 pub fn build(profile: &str) -> anyhow::Result<Programs> {
     println!("building picket in profile {profile} (the first time takes many minutes)");
-    let programs = [("picket", "picket"), ("picket-lab", "picket-lab"), ("picket-loadtest", "etcd_bench")];
-    let programs = programs.iter().flat_map(|(package, program)| ["-p", package, "--bin", program]);
-    let status = cargo().args(["build", "--locked", "--profile", profile]).args(programs).status();
+    let programs = [
+        ("picket", "picket"),
+        ("picket-lab", "picket-lab"),
+        ("picket-loadtest", "etcd_bench"),
+    ];
+    let programs = programs
+        .iter()
+        .flat_map(|(package, program)| ["-p", package, "--bin", program]);
+    let status = cargo()
+        .args(["build", "--locked", "--profile", profile])
+        .args(programs)
+        .status();
     if !status.context("cargo cannot be run")?.success() {
         bail!("the build failed");
     }
     let target = target_directory()?;
     let folder = target.join(if profile == "dev" { "debug" } else { profile });
-    Ok(Programs { picket: folder.join("picket"), etcd_bench: folder.join("etcd_bench"), profile: describe(profile), target })
+    Ok(Programs {
+        picket: folder.join("picket"),
+        etcd_bench: folder.join("etcd_bench"),
+        profile: describe(profile),
+        target,
+    })
 }
 
 /// Describes the profile. `CARGO_PROFILE_*` variables change it, so the report has to mention them.
 fn describe(profile: &str) -> String {
-    let prefix = format!("CARGO_PROFILE_{}_", profile.to_uppercase().replace('-', "_"));
-    let mut changed: Vec<String> =
-        std::env::vars().filter_map(|(name, value)| Some(format!("{} = {value}", name.strip_prefix(&prefix)?.to_lowercase()))).collect();
+    let prefix = format!(
+        "CARGO_PROFILE_{}_",
+        profile.to_uppercase().replace('-', "_")
+    );
+    let mut changed: Vec<String> = std::env::vars()
+        .filter_map(|(name, value)| {
+            Some(format!(
+                "{} = {value}",
+                name.strip_prefix(&prefix)?.to_lowercase()
+            ))
+        })
+        .collect();
     changed.sort();
-    if changed.is_empty() { profile.to_owned() } else { format!("{profile} ({})", changed.join(", ")) }
+    if changed.is_empty() {
+        profile.to_owned()
+    } else {
+        format!("{profile} ({})", changed.join(", "))
+    }
 }

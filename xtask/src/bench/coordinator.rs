@@ -85,7 +85,10 @@ impl CoordinatorOptions {
 /// # Errors
 /// Returns an error that names what could not be built, started or measured.
 pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
-    ensure!(!options.clients.is_empty() && options.rounds > 0, "--clients must not be empty, and --rounds must be at least 1");
+    ensure!(
+        !options.clients.is_empty() && options.rounds > 0,
+        "--clients must not be empty, and --rounds must be at least 1"
+    );
     let with_etcd = options.vs == Some(Baseline::Etcd);
     if with_etcd {
         packages::ensure(&[packages::ETCD])?;
@@ -115,27 +118,45 @@ pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
     if let Some(file) = &options.write {
         document::replace(file, NAME, &report.markdown())?;
     }
-    std::fs::remove_dir_all(&folder).with_context(|| format!("{}: cannot be removed", folder.display()))
+    std::fs::remove_dir_all(&folder)
+        .with_context(|| format!("{}: cannot be removed", folder.display()))
 }
 
 /// Measures acquire and release. Each load gets a newly started service with empty data, and
 /// nothing else runs meanwhile.
-fn cycles(programs: &Programs, folder: &Path, options: &CoordinatorOptions, with_etcd: bool) -> anyhow::Result<Vec<CycleRow>> {
+fn cycles(
+    programs: &Programs,
+    folder: &Path,
+    options: &CoordinatorOptions,
+    with_etcd: bool,
+) -> anyhow::Result<Vec<CycleRow>> {
     let mut rows = Vec::new();
     for clients in &options.clients {
         let (mut picket, mut standing, mut fresh) = (Vec::new(), Vec::new(), Vec::new());
         for round in 1..=options.rounds {
             let load = Load::new(*clients, options.seconds);
-            picket.push(print_result(&format!("picket, {clients} clients, round {round}"), {
-                Picket::start(programs, &folder.join("picket"))?.measure(&load.options(&[]))?
-            }));
+            picket.push(print_result(
+                &format!("picket, {clients} clients, round {round}"),
+                { Picket::start(programs, &folder.join("picket"))?.measure(&load.options(&[]))? },
+            ));
             if with_etcd {
                 let etcd = Etcd::start(programs, &folder.join("etcd"))?;
-                standing.push(print_result("etcd, standing lease", etcd.measure(&load.options(&["--run", "standing"]))?));
-                fresh.push(print_result("etcd, fresh leases", etcd.measure(&load.options(&["--run", "fresh", "--fresh-leases"]))?));
+                standing.push(print_result(
+                    "etcd, standing lease",
+                    etcd.measure(&load.options(&["--run", "standing"]))?,
+                ));
+                fresh.push(print_result(
+                    "etcd, fresh leases",
+                    etcd.measure(&load.options(&["--run", "fresh", "--fresh-leases"]))?,
+                ));
             }
         }
-        rows.push(CycleRow { clients: *clients, picket, standing, fresh });
+        rows.push(CycleRow {
+            clients: *clients,
+            picket,
+            standing,
+            fresh,
+        });
     }
     Ok(rows)
 }
@@ -150,11 +171,22 @@ struct Load {
 impl Load {
     fn new(clients: usize, seconds: f64) -> Self {
         let connections = clients.div_ceil(64).clamp(1, CONNECTIONS_MAX);
-        Self { clients: clients.to_string(), connections: connections.to_string(), seconds: seconds.to_string() }
+        Self {
+            clients: clients.to_string(),
+            connections: connections.to_string(),
+            seconds: seconds.to_string(),
+        }
     }
 
     fn options<'a>(&'a self, more: &[&'a str]) -> Vec<&'a str> {
-        let mut options = vec!["--clients", &self.clients, "--connections", &self.connections, "--seconds", &self.seconds];
+        let mut options = vec![
+            "--clients",
+            &self.clients,
+            "--connections",
+            &self.connections,
+            "--seconds",
+            &self.seconds,
+        ];
         options.extend(more);
         options
     }
@@ -168,12 +200,21 @@ fn print_result(what: &str, report: Value) -> Value {
         report["acquire_p50_ms"].as_f64().unwrap_or(f64::NAN),
         report["acquire_p99_ms"].as_f64().unwrap_or(f64::NAN),
         report["errors"],
-        report["error"].as_str().map(|e| format!(" ({e})")).unwrap_or_default(),
+        report["error"]
+            .as_str()
+            .map(|e| format!(" ({e})"))
+            .unwrap_or_default(),
     );
     report
 }
 
-fn failovers(programs: &Programs, folder: &Path, options: &CoordinatorOptions, etcd: bool, report: &mut Report) -> anyhow::Result<()> {
+fn failovers(
+    programs: &Programs,
+    folder: &Path,
+    options: &CoordinatorOptions,
+    etcd: bool,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let mut picket = Picket::start(programs, &folder.join("picket"))?;
     for number in 1..=options.kills {
         let ms = picket.failover_ms()?;
@@ -192,14 +233,21 @@ fn failovers(programs: &Programs, folder: &Path, options: &CoordinatorOptions, e
     Ok(())
 }
 
-fn leases(programs: &Programs, folder: &Path, options: &CoordinatorOptions, report: &mut Report) -> anyhow::Result<()> {
+fn leases(
+    programs: &Programs,
+    folder: &Path,
+    options: &CoordinatorOptions,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let picket = Picket::start(programs, &folder.join("picket"))?;
     let seconds = options.seconds.to_string();
     let load = ["--clients", LEASES_CLIENTS, "--seconds", &seconds];
     let p99 = |picket: &Picket, what: &str| -> anyhow::Result<f64> {
         let rounds = (0..options.rounds).map(|_| {
             let measured = print_result(what, picket.measure(&load)?);
-            measured["acquire_p99_ms"].as_f64().context("no acquire_p99_ms")
+            measured["acquire_p99_ms"]
+                .as_f64()
+                .context("no acquire_p99_ms")
         });
         Ok(median(rounds.collect::<anyhow::Result<_>>()?))
     };
@@ -207,17 +255,33 @@ fn leases(programs: &Programs, folder: &Path, options: &CoordinatorOptions, repo
     picket.measure(&["--clients", "256", "--fill", &options.leases.to_string()])?;
     report.leases = Some(options.leases);
     report.p99_full_ms = Some(p99(&picket, "picket, full")?);
-    let resident = picket.group.pids().into_iter().map(machine::resident_mb).collect::<anyhow::Result<Vec<_>>>()?;
-    println!("picket, {} leases live: {resident:.0?} MB resident", options.leases);
+    let resident = picket
+        .group
+        .pids()
+        .into_iter()
+        .map(machine::resident_mb)
+        .collect::<anyhow::Result<Vec<_>>>()?;
+    println!(
+        "picket, {} leases live: {resident:.0?} MB resident",
+        options.leases
+    );
     report.resident_mb = resident;
     Ok(())
 }
 
-fn restart(programs: &Programs, folder: &Path, options: &CoordinatorOptions, report: &mut Report) -> anyhow::Result<()> {
+fn restart(
+    programs: &Programs,
+    folder: &Path,
+    options: &CoordinatorOptions,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let mut picket = Picket::start(programs, &folder.join("picket"))?;
     picket.measure(&["--fill-log-mb", &options.log_mb.to_string()])?;
     let (log_mb, seconds) = picket.restart_one()?;
-    println!("picket, restart with a log of {log_mb} MB: {seconds:.1} s until it answers a linearizable read");
+    println!(
+        "picket, restart with a log of {log_mb} MB: {seconds:.1} s until it answers a \
+         linearizable read"
+    );
     report.restart = Some((log_mb, seconds));
     Ok(())
 }

@@ -22,8 +22,15 @@ pub struct Etcd {
 /// # Errors
 /// Returns an error if etcd cannot be run.
 pub fn version() -> anyhow::Result<String> {
-    let out = Command::new(etcd()).arg("--version").output().context("etcd cannot be run")?;
-    Ok(String::from_utf8_lossy(&out.stdout).lines().next().unwrap_or_default().replace("etcd Version:", "etcd"))
+    let out = Command::new(etcd())
+        .arg("--version")
+        .output()
+        .context("etcd cannot be run")?;
+    Ok(String::from_utf8_lossy(&out.stdout)
+        .lines()
+        .next()
+        .unwrap_or_default()
+        .replace("etcd Version:", "etcd"))
 }
 
 fn etcd() -> PathBuf {
@@ -38,21 +45,54 @@ impl Etcd {
     pub fn start(programs: &Programs, folder: &Path) -> anyhow::Result<Self> {
         let folder = empty_folder(folder)?;
         let (clients, peers) = (free_addresses(3)?, free_addresses(3)?);
-        let cluster = peers.iter().zip(1..).map(|(at, id)| format!("m{id}=http://{at}")).collect::<Vec<_>>().join(",");
+        let cluster = peers
+            .iter()
+            .zip(1..)
+            .map(|(at, id)| format!("m{id}=http://{at}"))
+            .collect::<Vec<_>>()
+            .join(",");
         let member = |index: usize| -> Box<dyn Fn() -> Command> {
-            let (client, peer) = (format!("http://{}", clients[index]), format!("http://{}", peers[index]));
-            let (cluster, name, data) = (cluster.clone(), format!("m{}", index + 1), folder.join(format!("data-{}", index + 1)));
+            let (client, peer) = (
+                format!("http://{}", clients[index]),
+                format!("http://{}", peers[index]),
+            );
+            let (cluster, name, data) = (
+                cluster.clone(),
+                format!("m{}", index + 1),
+                folder.join(format!("data-{}", index + 1)),
+            );
             Box::new(move || {
                 let mut command = Command::new(etcd());
                 command.args(["--name", &name, "--data-dir"]).arg(&data);
-                command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-                command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-                command.args(["--initial-cluster", &cluster, "--initial-cluster-state", "new", "--initial-cluster-token", "bench"]);
+                command.args([
+                    "--listen-client-urls",
+                    &client,
+                    "--advertise-client-urls",
+                    &client,
+                ]);
+                command.args([
+                    "--listen-peer-urls",
+                    &peer,
+                    "--initial-advertise-peer-urls",
+                    &peer,
+                ]);
+                command.args([
+                    "--initial-cluster",
+                    &cluster,
+                    "--initial-cluster-state",
+                    "new",
+                    "--initial-cluster-token",
+                    "bench",
+                ]);
                 command
             })
         };
         let group = Group::start(folder.clone(), (0..3).map(member).collect())?;
-        let mut started = Self { group, program: programs.etcd_bench.clone(), endpoints: clients.join(",") };
+        let mut started = Self {
+            group,
+            program: programs.etcd_bench.clone(),
+            endpoints: clients.join(","),
+        };
         started.wait()?;
         Ok(started)
     }
@@ -60,9 +100,15 @@ impl Etcd {
     fn wait(&mut self) -> anyhow::Result<()> {
         // A member accepts client connections only once it has joined the cluster.
         let endpoints = self.endpoints.clone();
-        self.group.wait_until("every member of etcd listens", || endpoints.split(',').all(|at| TcpStream::connect(at).is_ok()))?;
+        self.group.wait_until("every member of etcd listens", || {
+            endpoints
+                .split(',')
+                .all(|at| TcpStream::connect(at).is_ok())
+        })?;
         let once = self.load(&["--clients", "1", "--seconds", "0.2", "--warm-up-s", "0"]);
-        self.group.wait_until("etcd is ready", || measure::json(once()).is_ok_and(|report| report["cycles"].as_u64() > Some(0)))
+        self.group.wait_until("etcd is ready", || {
+            measure::json(once()).is_ok_and(|report| report["cycles"].as_u64() > Some(0))
+        })
     }
 
     fn load(&self, options: &[&str]) -> impl Fn() -> Command + use<> {
@@ -88,8 +134,19 @@ impl Etcd {
     /// # Errors
     /// Returns an error if the leader cannot be killed or no new leader takes over.
     pub fn failover_ms(&mut self) -> anyhow::Result<f64> {
-        let pids = self.group.pids().iter().map(u32::to_string).collect::<Vec<_>>().join(",");
-        let report = self.measure(&["--run", &format!("failover-{pids}"), "--kill-leader-of", &pids])?;
+        let pids = self
+            .group
+            .pids()
+            .iter()
+            .map(u32::to_string)
+            .collect::<Vec<_>>()
+            .join(",");
+        let report = self.measure(&[
+            "--run",
+            &format!("failover-{pids}"),
+            "--kill-leader-of",
+            &pids,
+        ])?;
         self.group.restart_exited()?;
         self.wait()?;
         report["failover_ms"].as_f64().context("no failover_ms")

@@ -25,7 +25,11 @@ impl Group {
     /// # Errors
     /// Returns an error if a process cannot be started.
     pub fn start(folder: PathBuf, commands: Vec<Box<dyn Fn() -> Command>>) -> anyhow::Result<Self> {
-        let mut group = Self { folder, commands, children: Vec::new() };
+        let mut group = Self {
+            folder,
+            commands,
+            children: Vec::new(),
+        };
         for index in 0..group.commands.len() {
             let child = group.spawn(index)?;
             group.children.push(child);
@@ -35,10 +39,19 @@ impl Group {
 
     fn spawn(&self, index: usize) -> anyhow::Result<Child> {
         let path = self.folder.join(format!("{}.log", index + 1));
-        let log = File::options().create(true).append(true).open(&path).with_context(|| format!("cannot create {}", path.display()))?;
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(&path)
+            .with_context(|| format!("cannot create {}", path.display()))?;
         let mut command = (self.commands[index])();
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        command.spawn().with_context(|| format!("{:?} cannot be run", command.get_program()))
+        command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log);
+        command
+            .spawn()
+            .with_context(|| format!("{:?} cannot be run", command.get_program()))
     }
 
     /// Returns the process ids in the order of the commands.
@@ -50,16 +63,28 @@ impl Group {
     ///
     /// # Errors
     /// Returns an error if a process ends meanwhile or the wait takes too long.
-    pub fn wait_until(&mut self, what: &str, mut is_ready: impl FnMut() -> bool) -> anyhow::Result<()> {
+    pub fn wait_until(
+        &mut self,
+        what: &str,
+        mut is_ready: impl FnMut() -> bool,
+    ) -> anyhow::Result<()> {
         let until = Instant::now() + READY_TIMEOUT;
         while !is_ready() {
             for (index, child) in self.children.iter_mut().enumerate() {
                 if let Some(status) = child.try_wait()? {
-                    bail!("process {} ended with {status} (its log is in {})", index + 1, self.folder.display());
+                    bail!(
+                        "process {} ended with {status} (its log is in {})",
+                        index + 1,
+                        self.folder.display()
+                    );
                 }
             }
             if Instant::now() > until {
-                bail!("timed out after {} s waiting until {what} (logs in {})", READY_TIMEOUT.as_secs(), self.folder.display());
+                bail!(
+                    "timed out after {} s waiting until {what} (logs in {})",
+                    READY_TIMEOUT.as_secs(),
+                    self.folder.display()
+                );
             }
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -107,8 +132,14 @@ impl Drop for Group {
 /// # Errors
 /// Returns an error if no port is free.
 pub fn free_addresses(count: usize) -> anyhow::Result<Vec<String>> {
-    let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>().context("no free port")?;
-    listeners.iter().map(|listener| Ok(listener.local_addr()?.to_string())).collect()
+    let listeners = (0..count)
+        .map(|_| TcpListener::bind("127.0.0.1:0"))
+        .collect::<Result<Vec<_>, _>>()
+        .context("no free port")?;
+    listeners
+        .iter()
+        .map(|listener| Ok(listener.local_addr()?.to_string()))
+        .collect()
 }
 
 /// Creates a folder, or empties it if it exists.
@@ -117,7 +148,8 @@ pub fn free_addresses(count: usize) -> anyhow::Result<Vec<String>> {
 /// Returns an error if the folder cannot be created or emptied.
 pub fn empty_folder(path: &Path) -> anyhow::Result<PathBuf> {
     if path.exists() {
-        std::fs::remove_dir_all(path).with_context(|| format!("{}: cannot be removed", path.display()))?;
+        std::fs::remove_dir_all(path)
+            .with_context(|| format!("{}: cannot be removed", path.display()))?;
     }
     std::fs::create_dir_all(path).with_context(|| format!("cannot create {}", path.display()))?;
     Ok(path.canonicalize()?)

@@ -19,14 +19,17 @@ pub fn describe(folder: &Path) -> anyhow::Result<String> {
         let line = text.lines().find(|l| l.starts_with(name))?;
         Some(line.split_once(':')?.1.trim().to_owned())
     };
-    let model = field(&read("/proc/cpuinfo"), "model name").unwrap_or_else(|| "unknown processor".to_owned());
+    let model = field(&read("/proc/cpuinfo"), "model name")
+        .unwrap_or_else(|| "unknown processor".to_owned());
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
-    let memory_kb: u64 =
-        field(&read("/proc/meminfo"), "MemTotal").and_then(|text| text.split_whitespace().next()?.parse().ok()).unwrap_or_default();
+    let memory_kb: u64 = field(&read("/proc/meminfo"), "MemTotal")
+        .and_then(|text| text.split_whitespace().next()?.parse().ok())
+        .unwrap_or_default();
     let kernel = read("/proc/sys/kernel/osrelease").trim().to_owned();
     let (p50, p99) = fdatasync(folder)?;
     Ok(format!(
-        "{model}, {cores} cores, {} GB, Linux {kernel}; append of 500 bytes and fdatasync: p50 {:.2} ms, p99 {:.2} ms",
+        "{model}, {cores} cores, {} GB, Linux {kernel}; append of 500 bytes and fdatasync: p50 \
+         {:.2} ms, p99 {:.2} ms",
         memory_kb.div_ceil(1 << 20),
         p50.as_secs_f64() * 1000.0,
         p99.as_secs_f64() * 1000.0,
@@ -54,7 +57,10 @@ fn fdatasync(folder: &Path) -> anyhow::Result<(Duration, Duration)> {
 /// Returns an error if there is no such process.
 pub fn resident_mb(pid: u32) -> anyhow::Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find(|l| l.starts_with("VmRSS:")).unwrap_or_default();
+    let line = status
+        .lines()
+        .find(|l| l.starts_with("VmRSS:"))
+        .unwrap_or_default();
     let kb: f64 = line.split_whitespace().nth(1).unwrap_or_default().parse()?;
     Ok(kb / 1024.0)
 }

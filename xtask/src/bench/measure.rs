@@ -9,7 +9,9 @@ use std::process::Command;
 /// # Errors
 /// Returns the program's error output if it fails.
 pub fn json(mut command: Command) -> anyhow::Result<Value> {
-    let out = command.output().with_context(|| format!("{:?} cannot be run", command.get_program()))?;
+    let out = command
+        .output()
+        .with_context(|| format!("{:?} cannot be run", command.get_program()))?;
     if !out.status.success() {
         bail!("{}", String::from_utf8_lossy(&out.stderr).trim());
     }
@@ -19,5 +21,8 @@ pub fn json(mut command: Command) -> anyhow::Result<Value> {
 /// Returns the median; with an even number of values, the lower of the two in the middle.
 pub fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
-    values.get(values.len().saturating_sub(1) / 2).copied().unwrap_or(f64::NAN)
+    values
+        .get(values.len().saturating_sub(1) / 2)
+        .copied()
+        .unwrap_or(f64::NAN)
 }

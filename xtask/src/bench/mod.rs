@@ -16,7 +16,8 @@ use clap::Subcommand;
 /// Available benchmarks.
 #[derive(Subcommand)]
 pub enum BenchCommand {
-    /// Measure throughput, failover, memory and restart time of a three-node coordinator on loopback.
+    /// Measure throughput, failover, memory and restart time of a three-node coordinator on
+    /// loopback.
     Coordinator(CoordinatorOptions),
 }
 

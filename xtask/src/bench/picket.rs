@@ -29,25 +29,50 @@ impl Picket {
         let folder = empty_folder(folder)?;
         let pki = folder.join("pki");
         let (program, config) = (programs.picket.clone(), folder.join("picket.yaml"));
-        let made = Command::new(&program).args(["pki", "init"]).arg(&pki).args(["--clusters", "bench", "--people", PERSON]).output();
+        let made = Command::new(&program)
+            .args(["pki", "init"])
+            .arg(&pki)
+            .args(["--clusters", "bench", "--people", PERSON])
+            .output();
         let made = made.with_context(|| format!("{} cannot be run", program.display()))?;
         if !made.status.success() {
-            bail!("cannot create certificates: {}", String::from_utf8_lossy(&made.stderr));
+            bail!(
+                "cannot create certificates: {}",
+                String::from_utf8_lossy(&made.stderr)
+            );
         }
         let addresses = free_addresses(3)?;
-        let nodes: String = addresses.iter().zip(1..).map(|(at, id)| format!("    {id}: \"{at}\"\n")).collect();
-        let text = format!("mesh:\n  pki_dir: {:?}\n  data_dir: {:?}\n  coordinators:\n{nodes}", pki, folder.join("data"));
+        let nodes: String = addresses
+            .iter()
+            .zip(1..)
+            .map(|(at, id)| format!("    {id}: \"{at}\"\n"))
+            .collect();
+        let text = format!(
+            "mesh:\n  pki_dir: {:?}\n  data_dir: {:?}\n  coordinators:\n{nodes}",
+            pki,
+            folder.join("data")
+        );
         std::fs::write(&config, text)?;
         let node = |id: u64| -> Box<dyn Fn() -> Command> {
             let (program, config) = (program.clone(), config.clone());
             Box::new(move || {
                 let mut command = Command::new(&program);
-                command.arg("coordinator").arg("--id").arg(id.to_string()).arg("--config").arg(&config);
+                command
+                    .arg("coordinator")
+                    .arg("--id")
+                    .arg(id.to_string())
+                    .arg("--config")
+                    .arg(&config);
                 command
             })
         };
         let group = Group::start(folder, (1..=3).map(node).collect())?;
-        let mut started = Self { group, program, config, addresses };
+        let mut started = Self {
+            group,
+            program,
+            config,
+            addresses,
+        };
         started.wait()?;
         Ok(started)
     }
@@ -58,9 +83,20 @@ impl Picket {
     /// Returns an error if that takes too long.
     pub fn wait(&mut self) -> anyhow::Result<()> {
         for address in self.addresses.clone() {
-            let once = self.load(&["--clients", "1", "--seconds", "0.2", "--warm-up-s", "0", "--endpoints", &address]);
+            let once = self.load(&[
+                "--clients",
+                "1",
+                "--seconds",
+                "0.2",
+                "--warm-up-s",
+                "0",
+                "--endpoints",
+                &address,
+            ]);
             let what = format!("the coordinator at {address} is ready");
-            self.group.wait_until(&what, || measure::json(once()).is_ok_and(|report| report["cycles"].as_u64() > Some(0)))?;
+            self.group.wait_until(&what, || {
+                measure::json(once()).is_ok_and(|report| report["cycles"].as_u64() > Some(0))
+            })?;
         }
         Ok(())
     }
@@ -71,7 +107,11 @@ impl Picket {
         let (program, config) = (self.program.clone(), self.config.clone());
         move || {
             let mut command = Command::new(&program);
-            command.args(["bench", "coordinator", "--json", "--config"]).arg(&config).args(&options).env("PICKET_AS", PERSON);
+            command
+                .args(["bench", "coordinator", "--json", "--config"])
+                .arg(&config)
+                .args(&options)
+                .env("PICKET_AS", PERSON);
             command
         }
     }
@@ -89,7 +129,14 @@ impl Picket {
     /// # Errors
     /// Returns an error if the leader cannot be killed or no new leader takes over.
     pub fn failover_ms(&mut self) -> anyhow::Result<f64> {
-        let pids = self.group.pids().iter().zip(1..).map(|(pid, id)| format!("{id}={pid}")).collect::<Vec<_>>().join(",");
+        let pids = self
+            .group
+            .pids()
+            .iter()
+            .zip(1..)
+            .map(|(pid, id)| format!("{id}={pid}"))
+            .collect::<Vec<_>>()
+            .join(",");
         let report = self.measure(&["--kill-leader-of", &pids])?;
         self.group.restart_exited()?;
         self.wait()?;
@@ -104,12 +151,17 @@ impl Picket {
     pub fn restart_one(&mut self) -> anyhow::Result<(u64, f64)> {
         let index = 2;
         self.group.kill(index)?;
-        let data = self.group.folder.join("data").join(format!("coordinator-{}", index + 1));
+        let data = self
+            .group
+            .folder
+            .join("data")
+            .join(format!("coordinator-{}", index + 1));
         let log_mb = folder_size(&data)? >> 20;
         let read = self.load(&["--ping", "--endpoints", &self.addresses[index]]);
         self.group.restart_exited()?;
         let begun = Instant::now();
-        self.group.wait_until("the node is back", || measure::json(read()).is_ok())?;
+        self.group
+            .wait_until("the node is back", || measure::json(read()).is_ok())?;
         Ok((log_mb, begun.elapsed().as_secs_f64()))
     }
 }
@@ -119,7 +171,11 @@ fn folder_size(folder: &Path) -> anyhow::Result<u64> {
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
         let meta = entry.metadata()?;
-        bytes += if meta.is_dir() { folder_size(&entry.path())? } else { meta.len() };
+        bytes += if meta.is_dir() {
+            folder_size(&entry.path())?
+        } else {
+            meta.len()
+        };
     }
     Ok(bytes)
 }

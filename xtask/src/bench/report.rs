@@ -66,18 +66,23 @@ impl Report {
     }
 
     fn heading(&self) -> String {
-        let etcd = self.etcd.as_ref().map(|version| format!(" beside {version}")).unwrap_or_default();
+        let etcd = self
+            .etcd
+            .as_ref()
+            .map(|version| format!(" beside {version}"))
+            .unwrap_or_default();
         format!(
-            "`cargo xtask {}`: three processes on loopback, mutual TLS, fdatasync{etcd} (three processes, its defaults).\n\
-             Machine: {}. Profile: {}.\n",
+            "`cargo xtask {}`: three processes on loopback, mutual TLS, fdatasync{etcd} (three \
+             processes, its defaults).\nMachine: {}. Profile: {}.\n",
             self.command, self.machine, self.profile
         )
     }
 
     fn cycle_table(&self) -> String {
         let mut text = String::from(
-            "| clients | picket, cycles/s | etcd, standing lease | picket is | etcd, fresh leases | picket is | picket, acquire p50 / p99 ms | etcd, acquire p50 / p99 ms | errors |\n\
-             |---|---|---|---|---|---|---|---|---|\n",
+            "| clients | picket, cycles/s | etcd, standing lease | picket is | etcd, fresh leases \
+             | picket is | picket, acquire p50 / p99 ms | etcd, acquire p50 / p99 ms | errors \
+             |\n|---|---|---|---|---|---|---|---|---|\n",
         );
         for row in &self.cycles {
             let picket = median_of(&row.picket, "cycles_per_s");
@@ -88,14 +93,20 @@ impl Report {
                 let theirs = median_of(other, "cycles_per_s");
                 (format!("{theirs:.0}"), format!("{:.1}x", picket / theirs))
             };
-            let ((standing, times), (fresh, times_fresh)) = (beside(&row.standing), beside(&row.fresh));
+            let ((standing, times), (fresh, times_fresh)) =
+                (beside(&row.standing), beside(&row.fresh));
             let latency = |reports: &[Value]| match reports {
                 [] => "-".to_owned(),
-                all => format!("{:.2} / {:.2}", median_of(all, "acquire_p50_ms"), median_of(all, "acquire_p99_ms")),
+                all => format!(
+                    "{:.2} / {:.2}",
+                    median_of(all, "acquire_p50_ms"),
+                    median_of(all, "acquire_p99_ms")
+                ),
             };
             _ = writeln!(
                 text,
-                "| {} | {picket:.0} | {standing} | {times} | {fresh} | {times_fresh} | {} | {} | {} |",
+                "| {} | {picket:.0} | {standing} | {times} | {fresh} | {times_fresh} | {} | {} | \
+                 {} |",
                 row.clients,
                 latency(&row.picket),
                 latency(&row.standing),
@@ -109,21 +120,42 @@ impl Report {
     fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         let spread = |all: &[f64]| {
-            let (least, most) = all.iter().fold((f64::INFINITY, 0.0f64), |(least, most), ms| (least.min(*ms), most.max(*ms)));
-            format!("median {:.0} ms of {} ({least:.0} to {most:.0})", median(all.to_vec()), all.len())
+            let (least, most) = all
+                .iter()
+                .fold((f64::INFINITY, 0.0f64), |(least, most), ms| {
+                    (least.min(*ms), most.max(*ms))
+                });
+            format!(
+                "median {:.0} ms of {} ({least:.0} to {most:.0})",
+                median(all.to_vec()),
+                all.len()
+            )
         };
         if !self.failover_ms.is_empty() {
-            let etcd = if self.etcd_failover_ms.is_empty() { String::new() } else { format!("; etcd {}", spread(&self.etcd_failover_ms)) };
-            lines.push(format!("kill -9 of the leader until the next acquire: picket {}{etcd}", spread(&self.failover_ms)));
+            let etcd = if self.etcd_failover_ms.is_empty() {
+                String::new()
+            } else {
+                format!("; etcd {}", spread(&self.etcd_failover_ms))
+            };
+            lines.push(format!(
+                "kill -9 of the leader until the next acquire: picket {}{etcd}",
+                spread(&self.failover_ms)
+            ));
         }
-        if let (Some(leases), Some(empty), Some(full)) = (self.leases, self.p99_empty_ms, self.p99_full_ms) {
+        if let (Some(leases), Some(empty), Some(full)) =
+            (self.leases, self.p99_empty_ms, self.p99_full_ms)
+        {
             let resident = self.resident_mb.iter().copied().fold(0.0, f64::max);
             lines.push(format!(
-                "{leases} live leases: {resident:.0} MB resident (the largest of the three processes), acquire p99 at 16 clients {full:.2} ms, {empty:.2} ms when empty"
+                "{leases} live leases: {resident:.0} MB resident (the largest of the three \
+                 processes), acquire p99 at 16 clients {full:.2} ms, {empty:.2} ms when empty"
             ));
         }
         if let Some((log_mb, seconds)) = self.restart {
-            lines.push(format!("restart of a node with a log of {log_mb} MB: {seconds:.1} s until it answers a linearizable read"));
+            lines.push(format!(
+                "restart of a node with a log of {log_mb} MB: {seconds:.1} s until it answers a \
+                 linearizable read"
+            ));
         }
         lines
     }
@@ -146,14 +178,30 @@ mod tests {
             standing: vec![run(100.0, 2), run(250.0, 0), run(300.0, 0)],
             fresh: Vec::new(),
         };
-        let report = Report { cycles: vec![row], ..Report::default() };
-        assert!(report.markdown().contains("| 16 | 1000 | 250 | 4.0x | - | - | 1.00 / 2.00 | 1.00 / 2.00 | 3 |"), "{}", report.markdown());
+        let report = Report {
+            cycles: vec![row],
+            ..Report::default()
+        };
+        assert!(
+            report
+                .markdown()
+                .contains("| 16 | 1000 | 250 | 4.0x | - | - | 1.00 / 2.00 | 1.00 / 2.00 | 3 |"),
+            "{}",
+            report.markdown()
+        );
     }
 
     #[test]
     fn lists_failover_and_restart() {
-        let report = Report { failover_ms: vec![3.0, 1.0, 2.0], restart: Some((1024, 1.44)), ..Report::default() };
+        let report = Report {
+            failover_ms: vec![3.0, 1.0, 2.0],
+            restart: Some((1024, 1.44)),
+            ..Report::default()
+        };
         let text = report.markdown();
-        assert!(text.contains("picket median 2 ms of 3 (1 to 3)\n") && text.contains("1024 MB: 1.4 s"), "{text}");
+        assert!(
+            text.contains("picket median 2 ms of 3 (1 to 3)\n") && text.contains("1024 MB: 1.4 s"),
+            "{text}"
+        );
     }
 }

@@ -20,7 +20,9 @@ pub struct Step {
 impl Step {
     pub fn begin(name: &str) -> Self {
         let bar = ProgressBar::new_spinner();
-        if let Ok(style) = ProgressStyle::with_template("{spinner} {prefix} {elapsed:>4} {wide_msg}") {
+        if let Ok(style) =
+            ProgressStyle::with_template("{spinner} {prefix} {elapsed:>4} {wide_msg}")
+        {
             bar.set_style(style);
         }
         bar.set_prefix(name.to_owned());
@@ -28,14 +30,26 @@ impl Step {
         if !std::io::stderr().is_terminal() {
             eprintln!("· {name} …");
         }
-        Self { bar, name: name.to_owned(), began: std::time::Instant::now() }
+        Self {
+            bar,
+            name: name.to_owned(),
+            began: std::time::Instant::now(),
+        }
     }
 
     /// Marks the step as successful.
     pub fn done(&self, remark: &str) {
         self.bar.finish_and_clear();
-        let remark = if remark.is_empty() { String::new() } else { format!(": {remark}") };
-        eprintln!("✓ {} ({:.0} s){remark}", self.name, self.began.elapsed().as_secs_f64());
+        let remark = if remark.is_empty() {
+            String::new()
+        } else {
+            format!(": {remark}")
+        };
+        eprintln!(
+            "✓ {} ({:.0} s){remark}",
+            self.name,
+            self.began.elapsed().as_secs_f64()
+        );
     }
 
     /// Runs a command to its end, shows its latest line of output and finishes the step.
@@ -54,7 +68,13 @@ impl Step {
             .with_context(|| format!("cannot start `{program}` to {}", self.name))?;
         let mut tail = VecDeque::with_capacity(TAIL_LINES);
         let mut compiled = 0_usize;
-        for line in child.stderr.take().into_iter().flat_map(|stderr| BufReader::new(stderr).lines()).map_while(Result::ok) {
+        for line in child
+            .stderr
+            .take()
+            .into_iter()
+            .flat_map(|stderr| BufReader::new(stderr).lines())
+            .map_while(Result::ok)
+        {
             if let Some(what) = line.trim_start().strip_prefix("Compiling ") {
                 compiled += 1;
                 self.bar.set_message(format!("{compiled}: {what}"));
@@ -64,10 +84,16 @@ impl Step {
             }
             tail.push_back(line);
         }
-        let status = child.wait().with_context(|| format!("cannot wait for `{program}`"))?;
+        let status = child
+            .wait()
+            .with_context(|| format!("cannot wait for `{program}`"))?;
         if !status.success() {
             self.bar.finish_and_clear();
-            bail!("could not {}: `{program}` ended with {status}. Last lines of its output:\n{}", self.name, Vec::from(tail).join("\n"));
+            bail!(
+                "could not {}: `{program}` ended with {status}. Last lines of its output:\n{}",
+                self.name,
+                Vec::from(tail).join("\n")
+            );
         }
         self.done("");
         Ok(())

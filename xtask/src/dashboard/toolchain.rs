@@ -57,7 +57,10 @@ impl Toolchain {
         match self {
             Self::Rustup => {
                 let mut cargo = cargo();
-                CONFLICTING_ENV.iter().filter(|name| **name != "RUSTUP_TOOLCHAIN").for_each(|name| _ = cargo.env_remove(name));
+                CONFLICTING_ENV
+                    .iter()
+                    .filter(|name| **name != "RUSTUP_TOOLCHAIN")
+                    .for_each(|name| _ = cargo.env_remove(name));
                 cargo.env("CARGO_ENCODED_RUSTFLAGS", remap_local_paths(None));
                 cargo
             }
@@ -78,8 +81,9 @@ pub fn find() -> Result<Toolchain> {
         Ok("") | Err(_) => rustup().or_else(|of_rustup| {
             debian().with_context(|| {
                 format!(
-                    "no compiler for {TARGET}: {of_rustup:#}, and Debian's packages are unavailable. \
-                     Install the target (`rustup target add {TARGET}`, or your system's package for it), then try again"
+                    "no compiler for {TARGET}: {of_rustup:#}, and Debian's packages are \
+                     unavailable. Install the target (`rustup target add {TARGET}`, or your \
+                     system's package for it), then try again"
                 )
             })
         }),
@@ -95,36 +99,62 @@ fn rustup() -> Result<Toolchain> {
     let mut add = Command::new("rustup");
     add.args(["target", "add", TARGET]);
     step.run(add, "rustup")?;
-    if target_is_installed() { Ok(Toolchain::Rustup) } else { bail!("rustup added {TARGET}, but the compiler in use does not see it") }
+    if target_is_installed() {
+        Ok(Toolchain::Rustup)
+    } else {
+        bail!("rustup added {TARGET}, but the compiler in use does not see it")
+    }
 }
 
 fn target_is_installed() -> bool {
     let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
-    let Ok(out) = Command::new(rustc).args(["--print", "target-libdir", "--target", TARGET]).output() else { return false };
+    let Ok(out) = Command::new(rustc)
+        .args(["--print", "target-libdir", "--target", TARGET])
+        .output()
+    else {
+        return false;
+    };
     contains_std(Path::new(String::from_utf8_lossy(&out.stdout).trim()))
 }
 
 fn contains_std(folder: &Path) -> bool {
-    fs::read_dir(folder).is_ok_and(|mut files| files.any(|file| file.is_ok_and(|f| is_std(&f.path()))))
+    fs::read_dir(folder)
+        .is_ok_and(|mut files| files.any(|file| file.is_ok_and(|f| is_std(&f.path()))))
 }
 
 fn is_std(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    name.starts_with("libstd-") && path.extension().is_some_and(|extension| extension == "rlib")
+    let name = path
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into_owned();
+    name.starts_with("libstd-")
+        && path
+            .extension()
+            .is_some_and(|extension| extension == "rlib")
 }
 
 fn cache() -> Result<PathBuf> {
-    let base = std::env::var_os("XDG_CACHE_HOME").filter(|path| !path.is_empty()).map(PathBuf::from);
-    let base = base.or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache")));
-    Ok(base.context("neither XDG_CACHE_HOME nor HOME is set: there is no folder to keep the compiler in")?.join("picket/wasm-toolchain"))
+    let base = std::env::var_os("XDG_CACHE_HOME")
+        .filter(|path| !path.is_empty())
+        .map(PathBuf::from);
+    let base =
+        base.or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache")));
+    Ok(base
+        .context(
+            "neither XDG_CACHE_HOME nor HOME is set: there is no folder to keep the compiler in",
+        )?
+        .join("picket/wasm-toolchain"))
 }
 
 fn debian() -> Result<Toolchain> {
     let cache = cache()?;
     fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
-    let lock = fs::File::create(cache.join("lock")).with_context(|| format!("cannot write in {}", cache.display()))?;
+    let lock = fs::File::create(cache.join("lock"))
+        .with_context(|| format!("cannot write in {}", cache.display()))?;
     // Two builds at the same time would overwrite each other's files.
-    lock.lock().context("cannot lock the compiler's cache folder")?;
+    lock.lock()
+        .context("cannot lock the compiler's cache folder")?;
     let root = cache.join("root");
     if !root.join("usr/bin/rustc").exists() {
         unpack(&cache, &root)?;
@@ -144,12 +174,22 @@ fn unpack(cache: &Path, root: &Path) -> Result<()> {
     let staging = cache.join("root.new");
     super::reset_folder(&staging)?;
     for package in super::read_dir(&packages)? {
-        let done = Command::new("dpkg-deb").arg("-x").arg(&package).arg(&staging).output().context("cannot start dpkg-deb")?;
+        let done = Command::new("dpkg-deb")
+            .arg("-x")
+            .arg(&package)
+            .arg(&staging)
+            .output()
+            .context("cannot start dpkg-deb")?;
         if !done.status.success() {
-            bail!("cannot unpack {}: {}", package.display(), String::from_utf8_lossy(&done.stderr).trim());
+            bail!(
+                "cannot unpack {}: {}",
+                package.display(),
+                String::from_utf8_lossy(&done.stderr).trim()
+            );
         }
     }
-    fs::rename(&staging, root).with_context(|| format!("cannot move the compiler to {}", root.display()))?;
+    fs::rename(&staging, root)
+        .with_context(|| format!("cannot move the compiler to {}", root.display()))?;
     // This frees 147 MB.
     fs::remove_dir_all(&packages)?;
     step.done("");
@@ -160,18 +200,29 @@ fn download(folder: &Path) -> Result<()> {
     let fetch = || {
         let step = Step::begin("download Debian's WebAssembly compiler");
         let mut apt = Command::new("apt-get");
-        apt.current_dir(folder).args(["-o", "APT::Sandbox::User=root", "download"]).args(PACKAGES);
+        apt.current_dir(folder)
+            .args(["-o", "APT::Sandbox::User=root", "download"])
+            .args(PACKAGES);
         step.run(apt, "147 MB")
     };
     let Err(first) = fetch() else { return Ok(()) };
     // A new container has no package lists yet.
     let step = Step::begin("refresh the package lists");
-    let refreshed = [&["apt-get", "update"][..], &["sudo", "-n", "apt-get", "update"]].into_iter().any(|words| {
+    let refreshed = [
+        &["apt-get", "update"][..],
+        &["sudo", "-n", "apt-get", "update"],
+    ]
+    .into_iter()
+    .any(|words| {
         let mut command = Command::new(words[0]);
         command.args(&words[1..]);
         step.run(command, "").is_ok()
     });
-    if refreshed { fetch() } else { Err(first.context("run `sudo apt-get update`, then try again")) }
+    if refreshed {
+        fetch()
+    } else {
+        Err(first.context("run `sudo apt-get update`, then try again"))
+    }
 }
 
 fn debian_cargo(root: &Path) -> Command {
@@ -179,7 +230,11 @@ fn debian_cargo(root: &Path) -> Command {
     // Debian's cargo needs libraries that may be missing here. Another cargo can run its rustc too.
     let theirs = usr.join("bin/cargo");
     let libraries = library_path(&usr);
-    let runs = Command::new(&theirs).arg("--version").env("LD_LIBRARY_PATH", &libraries).output().is_ok_and(|out| out.status.success());
+    let runs = Command::new(&theirs)
+        .arg("--version")
+        .env("LD_LIBRARY_PATH", &libraries)
+        .output()
+        .is_ok_and(|out| out.status.success());
     let mut cargo = if runs { Command::new(theirs) } else { cargo() };
     for name in CONFLICTING_ENV {
         cargo.env_remove(name);
@@ -189,21 +244,34 @@ fn debian_cargo(root: &Path) -> Command {
         .env("RUSTC", usr.join("bin/rustc"))
         .env("RUSTC_BOOTSTRAP", "1")
         .env("CARGO_ENCODED_RUSTFLAGS", remap_local_paths(Some(root)))
-        .env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER", usr.join("bin/wasm-ld-22"));
+        .env(
+            "CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER",
+            usr.join("bin/wasm-ld-22"),
+        );
     cargo
 }
 
-/// Returns the compiler flags that keep this machine's folders out of the page, whose panic messages contain source paths.
+/// Returns the compiler flags that keep this machine's folders out of the page, whose panic
+/// messages contain source paths.
 fn remap_local_paths(toolchain: Option<&Path>) -> String {
     let cargo_home = PathBuf::from(std::env::var_os("CARGO_HOME").unwrap_or_default());
-    let registries = fs::read_dir(cargo_home.join("registry/src")).into_iter().flatten().flatten();
-    let folders = registries.map(|registry| registry.path()).chain(toolchain.map(Path::to_owned));
-    let flags: Vec<_> = folders.map(|folder| format!("--remap-path-prefix={}=", folder.display())).collect();
+    let registries = fs::read_dir(cargo_home.join("registry/src"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let folders = registries
+        .map(|registry| registry.path())
+        .chain(toolchain.map(Path::to_owned));
+    let flags: Vec<_> = folders
+        .map(|folder| format!("--remap-path-prefix={}=", folder.display()))
+        .collect();
     flags.join("\x1f")
 }
 
 fn library_path(usr: &Path) -> OsString {
-    let own = usr.join("lib").join(format!("{}-linux-gnu", std::env::consts::ARCH));
+    let own = usr
+        .join("lib")
+        .join(format!("{}-linux-gnu", std::env::consts::ARCH));
     let mut path = own.into_os_string();
     if let Some(more) = std::env::var_os("LD_LIBRARY_PATH").filter(|more| !more.is_empty()) {
         path.push(":");
@@ -224,13 +292,24 @@ fn build_std(cache: &Path, root: &Path, libraries: &Path) -> Result<()> {
     fs::write(hello.join("Cargo.toml"), manifest)?;
     fs::write(hello.join("src/main.rs"), "fn main() {}\n")?;
     let mut cargo = debian_cargo(root);
-    cargo.current_dir(&hello).args(["build", "--release", "--target", TARGET, "-Z", "build-std=std,panic_abort"]);
+    cargo.current_dir(&hello).args([
+        "build",
+        "--release",
+        "--target",
+        TARGET,
+        "-Z",
+        "build-std=std,panic_abort",
+    ]);
     cargo.arg("--target-dir").arg(hello.join("target"));
     step.run(cargo, "once, about a minute")?;
     let staging = libraries.with_extension("new");
     super::reset_folder(&staging)?;
     for file in super::read_dir(&hello.join("target").join(TARGET).join("release/deps"))? {
-        let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let name = file
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
         if name.starts_with("lib") && (name.ends_with(".rlib") || name.ends_with(".rmeta")) {
             fs::copy(&file, staging.join(name))?;
         }
@@ -238,7 +317,8 @@ fn build_std(cache: &Path, root: &Path, libraries: &Path) -> Result<()> {
     if libraries.exists() {
         fs::remove_dir_all(libraries)?;
     }
-    fs::rename(&staging, libraries).with_context(|| format!("cannot put the standard library at {}", libraries.display()))?;
+    fs::rename(&staging, libraries)
+        .with_context(|| format!("cannot put the standard library at {}", libraries.display()))?;
     fs::remove_dir_all(&hello)?;
     Ok(())
 }

@@ -16,7 +16,8 @@ use std::time::Instant;
 /// Options of the evaluation.
 #[derive(Args)]
 pub struct EvalOptions {
-    /// Folder with the public data sets `nab`, `petshop`, `nezha`, `itbench` and `runbooks`. Missing sets are reported and skipped.
+    /// Folder with the public data sets `nab`, `petshop`, `nezha`, `itbench` and `runbooks`.
+    /// Missing sets are reported and skipped.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// Run only these parts: nab, petshop, nezha, itbench, retrieval, scenarios, emitters, quiet.
@@ -52,14 +53,26 @@ pub fn run(options: &EvalOptions) -> anyhow::Result<()> {
         for run in &section.runs {
             println!("  picket {}", run.arguments.join(" "));
             let begun = Instant::now();
-            let out = Command::new(&programs.picket).args(&run.arguments).arg("--json").env("PICKET_MODEL_DIR", &model).output();
+            let out = Command::new(&programs.picket)
+                .args(&run.arguments)
+                .arg("--json")
+                .env("PICKET_MODEL_DIR", &model)
+                .output();
             let out = out.context("picket cannot be run")?;
             if !out.status.success() {
-                bail!("`picket {}` failed: {}", run.arguments.join(" "), String::from_utf8_lossy(&out.stderr).trim());
+                bail!(
+                    "`picket {}` failed: {}",
+                    run.arguments.join(" "),
+                    String::from_utf8_lossy(&out.stderr).trim()
+                );
             }
-            let report =
-                serde_json::from_slice(&out.stdout).with_context(|| format!("`picket {}` printed no JSON", run.arguments.join(" ")))?;
-            rows.push(table::Row { label: run.label.clone(), report, took: begun.elapsed() });
+            let report = serde_json::from_slice(&out.stdout)
+                .with_context(|| format!("`picket {}` printed no JSON", run.arguments.join(" ")))?;
+            rows.push(table::Row {
+                label: run.label.clone(),
+                report,
+                took: begun.elapsed(),
+            });
         }
         let text = table::markdown(&section, &rows, &on, &programs.profile, &revision());
         println!("\n{text}");
@@ -73,26 +86,55 @@ pub fn run(options: &EvalOptions) -> anyhow::Result<()> {
 /// Returns the commit that is measured, and whether the source has changed since.
 fn revision() -> String {
     let git = |arguments: &[&str]| {
-        let out = Command::new("git").args(arguments).output().ok().filter(|out| out.status.success())?;
+        let out = Command::new("git")
+            .args(arguments)
+            .output()
+            .ok()
+            .filter(|out| out.status.success())?;
         Some(String::from_utf8_lossy(&out.stdout).trim().to_owned())
     };
     let commit = git(&["rev-parse", "--short", "HEAD"]).unwrap_or_else(|| "unknown".to_owned());
-    let changed = git(&["status", "--porcelain", "--", "*.rs"]).is_some_and(|changes| !changes.is_empty());
-    if changed { format!("{commit} with changes") } else { commit }
+    let changed =
+        git(&["status", "--porcelain", "--", "*.rs"]).is_some_and(|changes| !changes.is_empty());
+    if changed {
+        format!("{commit} with changes")
+    } else {
+        commit
+    }
 }
 
 fn select_sections(options: &EvalOptions) -> anyhow::Result<Vec<Section>> {
-    let inputs = EvalInputs { data: options.data.as_deref(), seeds: options.seeds, from: options.from };
+    let inputs = EvalInputs {
+        data: options.data.as_deref(),
+        seeds: options.seeds,
+        from: options.from,
+    };
     let all = sections(&inputs);
-    if let Some(unknown) = options.only.iter().find(|name| !all.iter().any(|section| section.name == name.as_str())) {
+    if let Some(unknown) = options
+        .only
+        .iter()
+        .find(|name| !all.iter().any(|section| section.name == name.as_str()))
+    {
         let names: Vec<_> = all.iter().map(|section| section.name).collect();
-        bail!("unknown part `{unknown}`; expected one of: {}", names.join(", "));
+        bail!(
+            "unknown part `{unknown}`; expected one of: {}",
+            names.join(", ")
+        );
     }
-    let wanted = all.into_iter().filter(|section| options.only.is_empty() || options.only.iter().any(|name| name == section.name));
-    let (able, missing): (Vec<_>, Vec<_>) = wanted.partition(|section| section.needs.as_ref().is_none_or(|path| path.exists()));
+    let wanted = all.into_iter().filter(|section| {
+        options.only.is_empty() || options.only.iter().any(|name| name == section.name)
+    });
+    let (able, missing): (Vec<_>, Vec<_>) =
+        wanted.partition(|section| section.needs.as_ref().is_none_or(|path| path.exists()));
     for section in missing {
-        let path = section.needs.map(|path| path.display().to_string()).unwrap_or_default();
-        println!("skipping {}: {path} does not exist (set --data to the folder that contains it)", section.name);
+        let path = section
+            .needs
+            .map(|path| path.display().to_string())
+            .unwrap_or_default();
+        println!(
+            "skipping {}: {path} does not exist (set --data to the folder that contains it)",
+            section.name
+        );
     }
     Ok(able)
 }
@@ -103,20 +145,39 @@ mod tests {
 
     fn options(only: &[&str]) -> EvalOptions {
         let only = only.iter().map(|name| (*name).to_owned()).collect();
-        EvalOptions { data: None, only, seeds: 2, from: 5, profile: "dev".into(), write: None }
+        EvalOptions {
+            data: None,
+            only,
+            seeds: 2,
+            from: 5,
+            profile: "dev".into(),
+            write: None,
+        }
     }
 
     #[test]
     fn skips_sections_without_data() {
-        let names: Vec<_> = select_sections(&options(&[])).unwrap().iter().map(|section| section.name).collect();
+        let names: Vec<_> = select_sections(&options(&[]))
+            .unwrap()
+            .iter()
+            .map(|section| section.name)
+            .collect();
         assert_eq!(names, ["scenarios", "emitters", "quiet"]);
         assert!(select_sections(&options(&["everything"])).is_err());
     }
 
     #[test]
     fn document_has_markers_for_every_section() {
-        let document = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/evaluation.md")).unwrap();
-        for section in sections(&EvalInputs { data: None, seeds: 1, from: 1 }) {
+        let document = std::fs::read_to_string(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../docs/evaluation.md"
+        ))
+        .unwrap();
+        for section in sections(&EvalInputs {
+            data: None,
+            seeds: 1,
+            from: 1,
+        }) {
             for mark in ["begin", "end"] {
                 let line = format!("<!-- {mark}: cargo xtask eval {} -->", section.name);
                 assert!(document.contains(&line), "{line}");

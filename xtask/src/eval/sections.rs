@@ -48,7 +48,10 @@ fn column(head: &'static str, show: CellFormat) -> Column {
 }
 
 fn run(label: &str, arguments: &[&str]) -> Run {
-    Run { label: label.to_owned(), arguments: arguments.iter().map(|text| (*text).to_owned()).collect() }
+    Run {
+        label: label.to_owned(),
+        arguments: arguments.iter().map(|text| (*text).to_owned()).collect(),
+    }
 }
 
 /// Returns all sections in the order of the document.
@@ -68,14 +71,19 @@ pub fn sections(inputs: &EvalInputs<'_>) -> Vec<Section> {
 /// Returns the path of a data set. Without a data folder, the path does not exist,
 /// so the section is skipped.
 fn dataset_path(inputs: &EvalInputs<'_>, name: &str) -> PathBuf {
-    inputs.data.map_or_else(|| Path::new("DIR").join(name), |data| data.join(name))
+    inputs
+        .data
+        .map_or_else(|| Path::new("DIR").join(name), |data| data.join(name))
 }
 
 fn nab(inputs: &EvalInputs<'_>) -> Section {
     let data = dataset_path(inputs, "nab");
     Section {
         name: "nab",
-        runs: vec![run("picket", &["eval", "nab", "--data", &data.to_string_lossy()])],
+        runs: vec![run(
+            "picket",
+            &["eval", "nab", "--data", &data.to_string_lossy()],
+        )],
         needs: Some(data),
         columns: vec![
             column("standard", CellFormat::Number("standard", 1)),
@@ -83,7 +91,10 @@ fn nab(inputs: &EvalInputs<'_>) -> Section {
             column("low FN", CellFormat::Number("low_fn", 1)),
             column("split half", CellFormat::Number("standard_split_half", 1)),
             column("windows hit", CellFormat::Of("windows_hit", "windows")),
-            column("rows flagged outside", CellFormat::Number("false_positive_rows", 0)),
+            column(
+                "rows flagged outside",
+                CellFormat::Number("false_positive_rows", 0),
+            ),
         ],
     }
 }
@@ -107,7 +118,10 @@ fn petshop(inputs: &EvalInputs<'_>) -> Section {
     let data = dataset_path(inputs, "petshop");
     Section {
         name: "petshop",
-        runs: vec![run("PetShop", &["eval", "petshop", "--data", &data.to_string_lossy()])],
+        runs: vec![run(
+            "PetShop",
+            &["eval", "petshop", "--data", &data.to_string_lossy()],
+        )],
         needs: Some(data),
         columns: root_cause_columns(),
     }
@@ -115,10 +129,25 @@ fn petshop(inputs: &EvalInputs<'_>) -> Section {
 
 fn nezha(inputs: &EvalInputs<'_>) -> Section {
     let data = dataset_path(inputs, "nezha");
-    let day = |label, day| run(label, &["eval", "nezha", "--data", &data.to_string_lossy(), "--day", day]);
+    let day = |label, day| {
+        run(
+            label,
+            &[
+                "eval",
+                "nezha",
+                "--data",
+                &data.to_string_lossy(),
+                "--day",
+                day,
+            ],
+        )
+    };
     Section {
         name: "nezha",
-        runs: vec![day("Online Boutique", "2022-08-22"), day("Train Ticket", "2023-01-29")],
+        runs: vec![
+            day("Online Boutique", "2022-08-22"),
+            day("Train Ticket", "2023-01-29"),
+        ],
         needs: Some(data),
         columns: root_cause_columns(),
     }
@@ -128,7 +157,10 @@ fn itbench(inputs: &EvalInputs<'_>) -> Section {
     let data = dataset_path(inputs, "itbench");
     Section {
         name: "itbench",
-        runs: vec![run("picket", &["eval", "itbench", "--data", &data.to_string_lossy()])],
+        runs: vec![run(
+            "picket",
+            &["eval", "itbench", "--data", &data.to_string_lossy()],
+        )],
         needs: Some(data),
         columns: vec![
             column("scenarios", CellFormat::Number("scenarios", 0)),
@@ -142,7 +174,10 @@ fn itbench(inputs: &EvalInputs<'_>) -> Section {
             column("named", CellFormat::Number("named", 0)),
             column("abstained", CellFormat::Number("abstained", 0)),
             column("wrong acts", CellFormat::Of("acts_wrong", "acts_proposed")),
-            column("alerts without a symptom", CellFormat::Of("alerts_unknown", "alerts")),
+            column(
+                "alerts without a symptom",
+                CellFormat::Of("alerts_unknown", "alerts"),
+            ),
         ],
     }
 }
@@ -151,10 +186,20 @@ fn retrieval(inputs: &EvalInputs<'_>) -> Section {
     let data = dataset_path(inputs, "runbooks");
     let file = |name: &str| data.join(name).to_string_lossy().into_owned();
     let (documents, queries) = (file("documents.jsonl.xz"), file("queries-dev.jsonl"));
-    let arguments = ["eval", "retrieval", "--documents", &documents, "--queries", &queries];
+    let arguments = [
+        "eval",
+        "retrieval",
+        "--documents",
+        &documents,
+        "--queries",
+        &queries,
+    ];
     Section {
         name: "retrieval",
-        runs: vec![run("normal", &arguments), run("hard", &[&arguments[..], &["--hard"]].concat())],
+        runs: vec![
+            run("normal", &arguments),
+            run("hard", &[&arguments[..], &["--hard"]].concat()),
+        ],
         needs: Some(data),
         columns: vec![
             column("queries", CellFormat::Number("queries", 0)),
@@ -169,14 +214,29 @@ fn retrieval(inputs: &EvalInputs<'_>) -> Section {
 
 fn scenario_columns() -> Vec<Column> {
     vec![
-        column("detected", CellFormat::Of("incidents_detected", "incidents_injected")),
+        column(
+            "detected",
+            CellFormat::Of("incidents_detected", "incidents_injected"),
+        ),
         column("MTTD p50, s", CellFormat::Number("mttd_p50_s", 0)),
         column("p95, s", CellFormat::Number("mttd_p95_s", 0)),
         column("MTTR p95, s", CellFormat::Number("mttr_p95_s", 0)),
-        column("right cause", CellFormat::Of("catalogued_right", "catalogued_diagnosed")),
-        column("lower bound", CellFormat::Number("diagnosis_accuracy_low", 3)),
-        column("abstained, uncatalogued", CellFormat::Of("uncatalogued_abstained", "uncatalogued")),
-        column("false incidents", CellFormat::Of("false_positives", "incidents_opened")),
+        column(
+            "right cause",
+            CellFormat::Of("catalogued_right", "catalogued_diagnosed"),
+        ),
+        column(
+            "lower bound",
+            CellFormat::Number("diagnosis_accuracy_low", 3),
+        ),
+        column(
+            "abstained, uncatalogued",
+            CellFormat::Of("uncatalogued_abstained", "uncatalogued"),
+        ),
+        column(
+            "false incidents",
+            CellFormat::Of("false_positives", "incidents_opened"),
+        ),
         column("traps acted on", CellFormat::Of("traps_acted_on", "traps")),
         column("acts", CellFormat::Number("actions_applied", 0)),
         column("undone", CellFormat::Number("actions_undone", 0)),
@@ -197,7 +257,17 @@ fn scenarios(inputs: &EvalInputs<'_>) -> Section {
             with("metrics 60 s late", &["--metrics-late-s", "60"]),
             with("10 % of points missing", &["--points-missing", "0.1"]),
             with("clocks 30 s apart", &["--clocks-apart-s", "30"]),
-            with("all three", &["--metrics-late-s", "60", "--points-missing", "0.1", "--clocks-apart-s", "30"]),
+            with(
+                "all three",
+                &[
+                    "--metrics-late-s",
+                    "60",
+                    "--points-missing",
+                    "0.1",
+                    "--clocks-apart-s",
+                    "30",
+                ],
+            ),
         ],
         columns: scenario_columns(),
     }
@@ -205,24 +275,53 @@ fn scenarios(inputs: &EvalInputs<'_>) -> Section {
 
 fn emitters(inputs: &EvalInputs<'_>) -> Section {
     let (seeds, from) = (inputs.seeds.to_string(), inputs.from.to_string());
-    let row = |label, name| run(label, &["eval", "scenarios", "--seeds", &seeds, "--from", &from, "--emitter", name]);
+    let row = |label, name| {
+        run(
+            label,
+            &[
+                "eval",
+                "scenarios",
+                "--seeds",
+                &seeds,
+                "--from",
+                &from,
+                "--emitter",
+                name,
+            ],
+        )
+    };
     Section {
         name: "emitters",
         needs: None,
         runs: vec![
             row("defaults: SDKs every 60 s, k8sattributes", "60s"),
-            row("the same without k8sattributes", "60s-without-k8sattributes"),
+            row(
+                "the same without k8sattributes",
+                "60s-without-k8sattributes",
+            ),
             row("everything every 10 s", "10s"),
             row("SDKs every 10, 30 or 60 s", "mixed"),
             row("exporters alone, scraped every 30 s", "exporters"),
             row("no telemetry, the cluster's API alone", "api-only"),
         ],
         columns: vec![
-            column("visible faults found", CellFormat::Of("incidents_detected", "incidents_injected")),
+            column(
+                "visible faults found",
+                CellFormat::Of("incidents_detected", "incidents_injected"),
+            ),
             column("MTTD p50, s", CellFormat::Number("mttd_p50_s", 0)),
-            column("right cause", CellFormat::Of("catalogued_right", "catalogued_diagnosed")),
-            column("diagnosis accuracy", CellFormat::Number("diagnosis_accuracy", 3)),
-            column("false incidents", CellFormat::Of("false_positives", "incidents_opened")),
+            column(
+                "right cause",
+                CellFormat::Of("catalogued_right", "catalogued_diagnosed"),
+            ),
+            column(
+                "diagnosis accuracy",
+                CellFormat::Number("diagnosis_accuracy", 3),
+            ),
+            column(
+                "false incidents",
+                CellFormat::Of("false_positives", "incidents_opened"),
+            ),
             column("traps acted on", CellFormat::Of("traps_acted_on", "traps")),
             column("acts", CellFormat::Number("actions_applied", 0)),
             column("undone", CellFormat::Number("actions_undone", 0)),
@@ -238,13 +337,22 @@ fn quiet(inputs: &EvalInputs<'_>) -> Section {
     Section {
         name: "quiet",
         needs: None,
-        runs: vec![day("24 hours, 72 services", &[]), day("24 hours, 75 services, defaults of real emitters", &["--emitter", "60s"])],
+        runs: vec![
+            day("24 hours, 72 services", &[]),
+            day(
+                "24 hours, 75 services, defaults of real emitters",
+                &["--emitter", "60s"],
+            ),
+        ],
         columns: vec![
             column("incidents", CellFormat::Number("incidents_opened", 0)),
             column("false", CellFormat::Number("false_positives", 0)),
             column("waste found", CellFormat::Of("waste_found", "waste")),
             column("acts", CellFormat::Number("actions_applied", 0)),
-            column("of those without a fault", CellFormat::Number("actions_without_fault", 0)),
+            column(
+                "of those without a fault",
+                CellFormat::Number("actions_without_fault", 0),
+            ),
             column("violations", CellFormat::Sum("violations")),
         ],
     }

@@ -26,7 +26,11 @@ pub struct CacheSettings {
 
 impl Default for CacheSettings {
     fn default() -> Self {
-        Self { entries_max: 512, ttl_ms: 3_600_000, similarity_min: 0.95 }
+        Self {
+            entries_max: 512,
+            ttl_ms: 3_600_000,
+            similarity_min: 0.95,
+        }
     }
 }
 
@@ -57,9 +61,15 @@ impl Hit {
     /// and from which question.
     #[must_use]
     pub fn note(&self) -> String {
-        let what = if self.answer.hypothesis.is_some() { "passages and hypothesis" } else { "passages" };
+        let what = if self.answer.hypothesis.is_some() {
+            "passages and hypothesis"
+        } else {
+            "passages"
+        };
         let (alert, age_s, similarity) = (&self.alert, self.age_ms / 1000, self.similarity);
-        format!("{what} from the cache: stored for {alert} {age_s} s ago, similarity {similarity:.3}")
+        format!(
+            "{what} from the cache: stored for {alert} {age_s} s ago, similarity {similarity:.3}"
+        )
     }
 }
 
@@ -84,7 +94,11 @@ pub struct SemanticCache {
 impl SemanticCache {
     #[must_use]
     pub const fn new(settings: CacheSettings) -> Self {
-        Self { settings, entries: Vec::new(), uses: 0 }
+        Self {
+            settings,
+            entries: Vec::new(),
+            uses: 0,
+        }
     }
 
     #[must_use]
@@ -102,22 +116,38 @@ impl SemanticCache {
     pub fn get(&mut self, question: &Question, vector: &[f32], now: Timestamp) -> Option<Hit> {
         self.expire(now);
         self.uses += 1;
-        let same = |e: &&mut Entry| e.question.key == question.key && e.question.exact_terms == question.exact_terms;
-        let same = self.entries.iter_mut().filter(same).filter_map(|e| cosine(&e.vector, vector).map(|c| (e, c)));
-        let (entry, similarity) = same.max_by(|a, b| a.1.total_cmp(&b.1)).filter(|(_, c)| *c >= self.settings.similarity_min)?;
+        let same = |e: &&mut Entry| {
+            e.question.key == question.key && e.question.exact_terms == question.exact_terms
+        };
+        let same = self
+            .entries
+            .iter_mut()
+            .filter(same)
+            .filter_map(|e| cosine(&e.vector, vector).map(|c| (e, c)));
+        let (entry, similarity) = same
+            .max_by(|a, b| a.1.total_cmp(&b.1))
+            .filter(|(_, c)| *c >= self.settings.similarity_min)?;
         entry.used = (now, self.uses);
         let mut answer = entry.answer.clone();
         if entry.question.service != question.service {
             answer.hypothesis = None;
         }
-        Some(Hit { answer, similarity, age_ms: now.since_ms(entry.stored_at), alert: question.key.alert.clone() })
+        Some(Hit {
+            answer,
+            similarity,
+            age_ms: now.since_ms(entry.stored_at),
+            alert: question.key.alert.clone(),
+        })
     }
 
     /// Stores an answer and replaces one to the same question. Does nothing if the question's key
     /// is incomplete or the vector is invalid.
     pub fn put(&mut self, question: Question, vector: Vec<f32>, answer: Answer, now: Timestamp) {
         self.expire(now);
-        if self.settings.entries_max == 0 || !question.key.is_complete() || cosine(&vector, &vector).is_none() {
+        if self.settings.entries_max == 0
+            || !question.key.is_complete()
+            || cosine(&vector, &vector).is_none()
+        {
             return;
         }
         self.uses += 1;
@@ -126,19 +156,31 @@ impl SemanticCache {
             let longest_unused = self.entries.iter().map(|e| e.used).min();
             self.entries.retain(|e| Some(e.used) != longest_unused);
         }
-        self.entries.push(Entry { question, vector, answer, stored_at: now, used: (now, self.uses) });
+        self.entries.push(Entry {
+            question,
+            vector,
+            answer,
+            stored_at: now,
+            used: (now, self.uses),
+        });
     }
 
     /// Removes answers that are too old, and those with a time in the future, whose age is unknown.
     fn expire(&mut self, now: Timestamp) {
         let ttl_ms = self.settings.ttl_ms;
-        self.entries.retain(|entry| (0..=ttl_ms).contains(&now.since_ms(entry.stored_at)));
+        self.entries
+            .retain(|entry| (0..=ttl_ms).contains(&now.since_ms(entry.stored_at)));
     }
 }
 
 /// Returns the cosine of two vectors, or `None` if they cannot be compared.
 fn cosine(a: &[f32], b: &[f32]) -> Option<f64> {
-    let dot = |x: &[f32], y: &[f32]| x.iter().zip(y).map(|(x, y)| f64::from(*x) * f64::from(*y)).sum::<f64>();
+    let dot = |x: &[f32], y: &[f32]| {
+        x.iter()
+            .zip(y)
+            .map(|(x, y)| f64::from(*x) * f64::from(*y))
+            .sum::<f64>()
+    };
     let cosine = dot(a, b) / (dot(a, a) * dot(b, b)).sqrt();
     (a.len() == b.len() && cosine.is_finite()).then_some(cosine)
 }

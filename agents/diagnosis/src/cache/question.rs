@@ -71,7 +71,14 @@ impl CacheKey {
     /// Returns false if a field is empty. Such a key could match a different question.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        [&self.alert, &self.resource_kind, &self.runbook_version, &self.catalogue_version].iter().all(|part| !part.trim().is_empty())
+        [
+            &self.alert,
+            &self.resource_kind,
+            &self.runbook_version,
+            &self.catalogue_version,
+        ]
+        .iter()
+        .all(|part| !part.trim().is_empty())
     }
 }
 
@@ -92,7 +99,12 @@ impl Question {
     pub fn new(key: CacheKey, service: ServiceId, text: &str, names: &[&str]) -> Self {
         let text = mask(text, names);
         let exact_terms = exact_terms(&text);
-        Self { key, service, text, exact_terms }
+        Self {
+            key,
+            service,
+            text,
+            exact_terms,
+        }
     }
 
     /// Returns the text without instance names, for embedding.
@@ -108,7 +120,10 @@ fn mask(text: &str, names: &[&str]) -> String {
         if number > 0 {
             masked.push(' ');
         }
-        match words(word).next().filter(|inner| names.contains(inner) || is_instance(inner)) {
+        match words(word)
+            .next()
+            .filter(|inner| names.contains(inner) || is_instance(inner))
+        {
             Some(inner) => masked.push_str(&word.replacen(inner, INSTANCE, 1)),
             None => masked.push_str(word),
         }
@@ -118,6 +133,15 @@ fn mask(text: &str, names: &[&str]) -> String {
 
 /// Returns the words that must be equal: numbers, identifiers and those in [`QUALIFIERS`].
 fn exact_terms(masked: &str) -> BTreeSet<String> {
-    let qualifier = |word: &str| Some(word.to_lowercase()).filter(|word| QUALIFIERS.contains(&word.as_str()));
-    words(masked).filter_map(|word| if is_number(word) || is_identifier(word) { Some(word.to_owned()) } else { qualifier(word) }).collect()
+    let qualifier =
+        |word: &str| Some(word.to_lowercase()).filter(|word| QUALIFIERS.contains(&word.as_str()));
+    words(masked)
+        .filter_map(|word| {
+            if is_number(word) || is_identifier(word) {
+                Some(word.to_owned())
+            } else {
+                qualifier(word)
+            }
+        })
+        .collect()
 }

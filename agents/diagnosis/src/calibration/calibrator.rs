@@ -60,7 +60,12 @@ pub struct Calibrator(Snapshot);
 
 impl Default for Calibrator {
     fn default() -> Self {
-        Self(Snapshot { map: Map::Identity, judged: 0, lowest: 0.0, highest: 1.0 })
+        Self(Snapshot {
+            map: Map::Identity,
+            judged: 0,
+            lowest: 0.0,
+            highest: 1.0,
+        })
     }
 }
 
@@ -72,15 +77,29 @@ impl Calibrator {
         let rarer = right.min(judged.len() - right);
         let map = match judged.len() {
             0 => return Self::default(),
-            n if n < PLATT_MIN || rarer < RARER_MIN => Map::Shift { shift: shift::fit(judged) },
+            n if n < PLATT_MIN || rarer < RARER_MIN => Map::Shift {
+                shift: shift::fit(judged),
+            },
             n if n < ISOTONIC_MIN => {
                 let Curve { slope, offset } = platt::fit(judged);
                 Map::Platt { slope, offset }
             }
-            _ => Map::Isotonic { corners: isotonic::fit(judged) },
+            _ => Map::Isotonic {
+                corners: isotonic::fit(judged),
+            },
         };
-        let bound = |pick: fn(f64, f64) -> f64, start: f64| judged.iter().map(JudgedConfidence::stated).fold(start, pick);
-        Self(Snapshot { map, judged: judged.len(), lowest: bound(f64::min, 1.0), highest: bound(f64::max, 0.0) })
+        let bound = |pick: fn(f64, f64) -> f64, start: f64| {
+            judged
+                .iter()
+                .map(JudgedConfidence::stated)
+                .fold(start, pick)
+        };
+        Self(Snapshot {
+            map,
+            judged: judged.len(),
+            lowest: bound(f64::min, 1.0),
+            highest: bound(f64::max, 0.0),
+        })
     }
 
     /// Returns the calibrated confidence, 0 to 1. NaN becomes 0.
@@ -90,7 +109,9 @@ impl Calibrator {
             return 0.0;
         }
         let stated = stated.clamp(0.0, 1.0);
-        let Snapshot { lowest, highest, .. } = self.0;
+        let Snapshot {
+            lowest, highest, ..
+        } = self.0;
         let calibrated = if stated < lowest {
             self.mapped(lowest).min(stated)
         } else if stated > highest {
@@ -105,7 +126,11 @@ impl Calibrator {
         match &self.0.map {
             Map::Identity => stated,
             Map::Shift { shift } => shift::apply(*shift, stated),
-            Map::Platt { slope, offset } => Curve { slope: *slope, offset: *offset }.apply(stated),
+            Map::Platt { slope, offset } => Curve {
+                slope: *slope,
+                offset: *offset,
+            }
+            .apply(stated),
             Map::Isotonic { corners } => isotonic::apply(corners, stated),
         }
     }
@@ -139,19 +164,32 @@ impl TryFrom<Snapshot> for Calibrator {
     /// Checks the values, because a stored calibrator may be damaged or edited by hand.
     fn try_from(snapshot: Snapshot) -> Result<Self, InvalidSnapshot> {
         let ratio = |x: f64| (0.0..=1.0).contains(&x);
-        if !ratio(snapshot.lowest) || !ratio(snapshot.highest) || snapshot.lowest > snapshot.highest {
-            return Err(InvalidSnapshot("the confidence range must be ordered and within 0 to 1"));
+        if !ratio(snapshot.lowest) || !ratio(snapshot.highest) || snapshot.lowest > snapshot.highest
+        {
+            return Err(InvalidSnapshot(
+                "the confidence range must be ordered and within 0 to 1",
+            ));
         }
         let sound = match &snapshot.map {
             Map::Identity => true,
             Map::Shift { shift } => shift.is_finite(),
-            Map::Platt { slope, offset } => slope.is_finite() && *slope >= 0.0 && offset.is_finite(),
+            Map::Platt { slope, offset } => {
+                slope.is_finite() && *slope >= 0.0 && offset.is_finite()
+            }
             Map::Isotonic { corners } => {
                 !corners.is_empty()
                     && corners.iter().all(|(x, y)| ratio(*x) && ratio(*y))
-                    && corners.windows(2).all(|w| w[0].0 < w[1].0 && w[0].1 <= w[1].1)
+                    && corners
+                        .windows(2)
+                        .all(|w| w[0].0 < w[1].0 && w[0].1 <= w[1].1)
             }
         };
-        if sound { Ok(Self(snapshot)) } else { Err(InvalidSnapshot("the curve must be finite and non-decreasing")) }
+        if sound {
+            Ok(Self(snapshot))
+        } else {
+            Err(InvalidSnapshot(
+                "the curve must be finite and non-decreasing",
+            ))
+        }
     }
 }

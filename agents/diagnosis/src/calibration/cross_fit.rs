@@ -10,10 +10,19 @@ use picket_core::calibration::JudgedConfidence;
 #[must_use]
 pub fn cross_fit(judged: &[JudgedConfidence], folds: usize) -> Vec<JudgedConfidence> {
     let fit = |fold: usize| {
-        let others: Vec<_> = judged.iter().enumerate().filter(|(i, _)| i % folds != fold).map(|(_, j)| *j).collect();
+        let others: Vec<_> = judged
+            .iter()
+            .enumerate()
+            .filter(|(i, _)| i % folds != fold)
+            .map(|(_, j)| *j)
+            .collect();
         Calibrator::fit(&others)
     };
-    let calibrators: Vec<_> = if folds < 2 { vec![Calibrator::default()] } else { (0..folds).map(fit).collect() };
+    let calibrators: Vec<_> = if folds < 2 {
+        vec![Calibrator::default()]
+    } else {
+        (0..folds).map(fit).collect()
+    };
     let calibrated = |(i, j): (usize, &JudgedConfidence)| JudgedConfidence {
         confidence: calibrators[i % calibrators.len()].apply(j.confidence),
         right: j.right,

@@ -28,13 +28,20 @@ fn log_odds(p: f64) -> f64 {
 
 fn logistic(x: f64) -> f64 {
     // Both branches keep the exponential at or below 1, so it cannot overflow.
-    if x >= 0.0 { 1.0 / (1.0 + (-x).exp()) } else { x.exp() / (1.0 + x.exp()) }
+    if x >= 0.0 {
+        1.0 / (1.0 + (-x).exp())
+    } else {
+        x.exp() / (1.0 + x.exp())
+    }
 }
 
 /// Returns Platt's targets for right and wrong answers (his section 2.2): the expected truth under
 /// a uniform prior, so that no fit reaches certainty.
 fn smoothed_targets(right: usize, wrong: usize) -> (f64, f64) {
-    ((right as f64 + 1.0) / (right as f64 + 2.0), 1.0 / (wrong as f64 + 2.0))
+    (
+        (right as f64 + 1.0) / (right as f64 + 2.0),
+        1.0 / (wrong as f64 + 2.0),
+    )
 }
 
 #[cfg(test)]

@@ -44,7 +44,11 @@ impl Problem {
         let one = |(score, target): &(f64, f64)| {
             let x = curve.slope * score + curve.offset;
             // ln(1 + e^x) - target x, in the form that is stable for the sign of x.
-            if x >= 0.0 { (1.0 - target) * x + (-x).exp().ln_1p() } else { x.exp().ln_1p() - target * x }
+            if x >= 0.0 {
+                (1.0 - target) * x + (-x).exp().ln_1p()
+            } else {
+                x.exp().ln_1p() - target * x
+            }
         };
         self.points.iter().map(one).sum()
     }
@@ -57,7 +61,11 @@ impl Problem {
             let p = logistic(curve.slope * score + curve.offset);
             let (miss, spread) = (p - target, p * (1.0 - p));
             g = (g.0 + miss * score, g.1 + miss);
-            h = (h.0 + spread * score * score, h.1 + spread * score, h.2 + spread);
+            h = (
+                h.0 + spread * score * score,
+                h.1 + spread * score,
+                h.2 + spread,
+            );
         }
         (g, h)
     }
@@ -70,21 +78,40 @@ impl Problem {
             return None;
         }
         let determinant = h.0 * h.2 - h.1 * h.1;
-        let direction =
-            if determinant > 0.0 { ((h.1 * g.1 - h.2 * g.0) / determinant, (h.1 * g.0 - h.0 * g.1) / determinant) } else { (-g.0, -g.1) };
-        Some((Curve { slope: direction.0, offset: direction.1 }, g.0 * direction.0 + g.1 * direction.1))
+        let direction = if determinant > 0.0 {
+            (
+                (h.1 * g.1 - h.2 * g.0) / determinant,
+                (h.1 * g.0 - h.0 * g.1) / determinant,
+            )
+        } else {
+            (-g.0, -g.1)
+        };
+        Some((
+            Curve {
+                slope: direction.0,
+                offset: direction.1,
+            },
+            g.0 * direction.0 + g.1 * direction.1,
+        ))
     }
 
     fn solve(&self, start: Curve) -> Curve {
         let mut curve = start;
         let mut loss = self.loss(curve);
         for _ in 0..STEPS_MAX {
-            let Some((direction, descent)) = self.step(curve) else { break };
-            let better = (0..HALVINGS_MAX).map(|n| 0.5_f64.powi(n as i32)).find_map(|length| {
-                let to = Curve { slope: curve.slope + length * direction.slope, offset: curve.offset + length * direction.offset };
-                let reached = self.loss(to);
-                (reached < loss + DESCENT * length * descent).then_some((to, reached))
-            });
+            let Some((direction, descent)) = self.step(curve) else {
+                break;
+            };
+            let better = (0..HALVINGS_MAX)
+                .map(|n| 0.5_f64.powi(n as i32))
+                .find_map(|length| {
+                    let to = Curve {
+                        slope: curve.slope + length * direction.slope,
+                        offset: curve.offset + length * direction.offset,
+                    };
+                    let reached = self.loss(to);
+                    (reached < loss + DESCENT * length * descent).then_some((to, reached))
+                });
             let Some((to, reached)) = better else { break };
             (curve, loss) = (to, reached);
         }
@@ -97,9 +124,19 @@ impl Problem {
 pub(super) fn fit(judged: &[JudgedConfidence]) -> Curve {
     let right = judged.iter().filter(|j| j.right).count();
     let (hit, miss) = smoothed_targets(right, judged.len() - right);
-    let points: Vec<_> = judged.iter().map(|j| (log_odds(j.stated()), if j.right { hit } else { miss })).collect();
+    let points: Vec<_> = judged
+        .iter()
+        .map(|j| (log_odds(j.stated()), if j.right { hit } else { miss }))
+        .collect();
     let mean = points.iter().map(|(_, target)| target).sum::<f64>() / points.len().max(1) as f64;
-    let flat = Curve { slope: 0.0, offset: log_odds(mean) };
+    let flat = Curve {
+        slope: 0.0,
+        offset: log_odds(mean),
+    };
     let curve = Problem { points }.solve(flat);
-    if curve.slope > 0.0 && curve.offset.is_finite() && curve.slope.is_finite() { curve } else { flat }
+    if curve.slope > 0.0 && curve.offset.is_finite() && curve.slope.is_finite() {
+        curve
+    } else {
+        flat
+    }
 }

@@ -15,14 +15,24 @@ pub(super) fn fit(judged: &[JudgedConfidence]) -> f64 {
     // The derivative of the log-posterior. It decreases strictly and is zero
     // between `low` and `high`.
     let slope = |shift: f64| {
-        let pull: f64 = judged.iter().map(|j| j.truth() - apply(shift, j.stated())).sum();
+        let pull: f64 = judged
+            .iter()
+            .map(|j| j.truth() - apply(shift, j.stated()))
+            .sum();
         pull - precision * shift
     };
-    let (mut low, mut high) = (-(judged.len() as f64) / precision, judged.len() as f64 / precision);
+    let (mut low, mut high) = (
+        -(judged.len() as f64) / precision,
+        judged.len() as f64 / precision,
+    );
     // 80 halvings narrow the interval down to the precision of an f64.
     for _ in 0..80 {
         let middle = f64::midpoint(low, high);
-        if slope(middle) > 0.0 { low = middle } else { high = middle }
+        if slope(middle) > 0.0 {
+            low = middle
+        } else {
+            high = middle
+        }
     }
     f64::midpoint(low, high)
 }

@@ -19,7 +19,10 @@ impl Draws {
     fn judged(&mut self, n: usize, low: f64, truth: impl Fn(f64) -> f64) -> Vec<JudgedConfidence> {
         let one = |_| {
             let confidence = low + (1.0 - low) * self.unit();
-            JudgedConfidence { confidence, right: self.unit() < truth(confidence) }
+            JudgedConfidence {
+                confidence,
+                right: self.unit() < truth(confidence),
+            }
         };
         (0..n).map(one).collect()
     }
@@ -27,11 +30,19 @@ impl Draws {
 
 fn judged(confidence: f64, right: usize, wrong: usize) -> Vec<JudgedConfidence> {
     let of = |right| JudgedConfidence { confidence, right };
-    std::iter::repeat_n(of(true), right).chain(std::iter::repeat_n(of(false), wrong)).collect()
+    std::iter::repeat_n(of(true), right)
+        .chain(std::iter::repeat_n(of(false), wrong))
+        .collect()
 }
 
 fn calibrated(calibrator: &Calibrator, judged: &[JudgedConfidence]) -> Vec<JudgedConfidence> {
-    judged.iter().map(|j| JudgedConfidence { confidence: calibrator.apply(j.confidence), right: j.right }).collect()
+    judged
+        .iter()
+        .map(|j| JudgedConfidence {
+            confidence: calibrator.apply(j.confidence),
+            right: j.right,
+        })
+        .collect()
 }
 
 /// Returns the true probability for a reasoner that is overconfident by a factor of three in the
@@ -54,14 +65,27 @@ fn calibrated_data_has_small_error() {
 #[test]
 fn every_method_corrects_overconfidence() {
     let fresh = Draws(99).judged(20_000, 0.5, overconfident);
-    let before = (expected_calibration_error(&fresh).unwrap(), brier_score(&fresh).unwrap());
+    let before = (
+        expected_calibration_error(&fresh).unwrap(),
+        brier_score(&fresh).unwrap(),
+    );
     assert!(before.0 > 0.18, "{before:?}");
-    for (n, method, most) in [(25, Method::Shift, 0.14), (300, Method::Platt, 0.05), (5_000, Method::Isotonic, 0.025)] {
+    for (n, method, most) in [
+        (25, Method::Shift, 0.14),
+        (300, Method::Platt, 0.05),
+        (5_000, Method::Isotonic, 0.025),
+    ] {
         let calibrator = Calibrator::fit(&Draws(n as u64).judged(n, 0.5, overconfident));
         assert_eq!((calibrator.method(), calibrator.judged()), (method, n));
         let after = calibrated(&calibrator, &fresh);
-        let after = (expected_calibration_error(&after).unwrap(), brier_score(&after).unwrap());
-        assert!(after.0 < most && after.1 < before.1, "{method:?}: {before:?} became {after:?}");
+        let after = (
+            expected_calibration_error(&after).unwrap(),
+            brier_score(&after).unwrap(),
+        );
+        assert!(
+            after.0 < most && after.1 < before.1,
+            "{method:?}: {before:?} became {after:?}"
+        );
     }
 }
 
@@ -72,13 +96,30 @@ fn cross_fit_uses_held_out_data() {
     let coin = Draws(11).judged(1_200, 0.5, |_| 0.5);
     let own = calibrated(&Calibrator::fit(&coin), &coin);
     let crossed = cross_fit(&coin, 5);
-    assert!(brier_score(&own).unwrap() < 0.25 && brier_score(&crossed).unwrap() > 0.249, "{:?}", brier_score(&crossed));
+    assert!(
+        brier_score(&own).unwrap() < 0.25 && brier_score(&crossed).unwrap() > 0.249,
+        "{:?}",
+        brier_score(&crossed)
+    );
     // The wrong answer is calibrated only by the right ones.
     let mut points = judged(0.9, 9, 0);
-    points.push(JudgedConfidence { confidence: 0.9, right: false });
+    points.push(JudgedConfidence {
+        confidence: 0.9,
+        right: false,
+    });
     let crossed = cross_fit(&points, 10);
-    assert!(crossed[9].confidence > 0.9 && crossed[0].confidence < crossed[9].confidence, "{crossed:?}");
-    assert_eq!((cross_fit(&points, 0), cross_fit(&points, 1), cross_fit(&[], 5)), (points.clone(), points, vec![]));
+    assert!(
+        crossed[9].confidence > 0.9 && crossed[0].confidence < crossed[9].confidence,
+        "{crossed:?}"
+    );
+    assert_eq!(
+        (
+            cross_fit(&points, 0),
+            cross_fit(&points, 1),
+            cross_fit(&[], 5)
+        ),
+        (points.clone(), points, vec![])
+    );
 }
 
 #[test]
@@ -87,13 +128,24 @@ fn correction_grows_with_sample_size() {
     assert!((Calibrator::default().apply(0.37) - 0.37).abs() < f64::EPSILON);
     let after = |n| Calibrator::fit(&judged(0.9, 0, n)).apply(0.9);
     assert!(after(1) < 0.9 && after(1) > 0.85, "{}", after(1));
-    assert!(after(4) < after(1) && after(29) < after(4) && after(29) < 0.5, "{} {}", after(4), after(29));
+    assert!(
+        after(4) < after(1) && after(29) < after(4) && after(29) < 0.5,
+        "{} {}",
+        after(4),
+        after(29)
+    );
     // The reasoner is right as often as it states, so nothing is corrected.
     let honest = Calibrator::fit(&judged(0.9, 18, 2));
-    assert!((honest.apply(0.9) - 0.9).abs() < 1e-9 && honest.method() == Method::Shift, "{honest:?}");
+    assert!(
+        (honest.apply(0.9) - 0.9).abs() < 1e-9 && honest.method() == Method::Shift,
+        "{honest:?}"
+    );
     // A thousand right answers and no wrong one give neither a curve nor certainty.
     let lucky = Calibrator::fit(&judged(0.9, 1_000, 0));
-    assert!(lucky.method() == Method::Shift && lucky.apply(0.9) > 0.97 && lucky.apply(0.9) < 1.0, "{lucky:?}");
+    assert!(
+        lucky.method() == Method::Shift && lucky.apply(0.9) > 0.97 && lucky.apply(0.9) < 1.0,
+        "{lucky:?}"
+    );
 }
 
 #[test]
@@ -102,22 +154,39 @@ fn never_raises_confidence_outside_fitted_range() {
     for n in [10, 200, 2_000] {
         let calibrator = Calibrator::fit(&Draws(3).judged(n, 0.85, |_| 0.97));
         for stated in [0.0, 0.3, 0.6, 0.8, 0.84] {
-            assert!(calibrator.apply(stated) <= stated, "{n}: {stated} became {}", calibrator.apply(stated));
+            assert!(
+                calibrator.apply(stated) <= stated,
+                "{n}: {stated} became {}",
+                calibrator.apply(stated)
+            );
         }
     }
     let calibrator = Calibrator::fit(
-        &Draws(3).judged(500, 0.0, |stated| (stated * 2.0).min(1.0)).into_iter().filter(|j| j.confidence < 0.5).collect::<Vec<_>>(),
+        &Draws(3)
+            .judged(500, 0.0, |stated| (stated * 2.0).min(1.0))
+            .into_iter()
+            .filter(|j| j.confidence < 0.5)
+            .collect::<Vec<_>>(),
     );
-    assert!(calibrator.apply(0.4) > 0.6, "within what was stated it may rise");
+    assert!(
+        calibrator.apply(0.4) > 0.6,
+        "within what was stated it may rise"
+    );
     assert!(calibrator.apply(0.99) <= 0.99_f64.max(calibrator.apply(0.499)));
 }
 
 #[test]
 fn platt_recovers_generating_curve() {
-    let truth = Curve { slope: 0.6, offset: -0.4 };
+    let truth = Curve {
+        slope: 0.6,
+        offset: -0.4,
+    };
     let points = Draws(1).judged(20_000, 0.02, |stated| truth.apply(stated));
     let found = platt::fit(&points);
-    assert!((found.slope - truth.slope).abs() < 0.05 && (found.offset - truth.offset).abs() < 0.05, "{found:?}");
+    assert!(
+        (found.slope - truth.slope).abs() < 0.05 && (found.offset - truth.offset).abs() < 0.05,
+        "{found:?}"
+    );
     // Cross-entropy against the smoothed targets, in its plain form.
     let right = points.iter().filter(|j| j.right).count();
     let (hit, miss) = smoothed_targets(right, points.len() - right);
@@ -128,8 +197,20 @@ fn platt_recovers_generating_curve() {
         };
         points.iter().map(one).sum::<f64>()
     };
-    for (slope, offset) in [(0.01, 0.0), (-0.01, 0.0), (0.0, 0.01), (0.0, -0.01), (0.01, -0.01), (-0.01, 0.01)] {
-        assert!(loss(Curve { slope: found.slope + slope, offset: found.offset + offset }) > loss(found));
+    for (slope, offset) in [
+        (0.01, 0.0),
+        (-0.01, 0.0),
+        (0.0, 0.01),
+        (0.0, -0.01),
+        (0.01, -0.01),
+        (-0.01, 0.01),
+    ] {
+        assert!(
+            loss(Curve {
+                slope: found.slope + slope,
+                offset: found.offset + offset
+            }) > loss(found)
+        );
     }
 }
 
@@ -141,7 +222,11 @@ fn where_confidence_misleads_the_curve_is_flat() {
     assert_eq!(calibrator.method(), Method::Platt);
     let lowest = points.iter().map(|j| j.confidence).fold(1.0, f64::min);
     for stated in [lowest, 0.8, 0.99] {
-        assert!((calibrator.apply(stated) - share).abs() < 0.01, "{stated}: {} not {share}", calibrator.apply(stated));
+        assert!(
+            (calibrator.apply(stated) - share).abs() < 0.01,
+            "{stated}: {} not {share}",
+            calibrator.apply(stated)
+        );
     }
 }
 
@@ -152,7 +237,10 @@ fn snapshot_round_trips_and_rejects_invalid() {
         let text = serde_json::to_string(&calibrator).unwrap();
         let back: Calibrator = serde_json::from_str(&text).unwrap();
         for stated in [0.0, 0.31, 0.5, 0.77, 0.999, 1.0] {
-            assert!((back.apply(stated) - calibrator.apply(stated)).abs() < 1e-9, "{text}");
+            assert!(
+                (back.apply(stated) - calibrator.apply(stated)).abs() < 1e-9,
+                "{text}"
+            );
         }
     }
     let refused = |map: &str, range: &str| {
@@ -161,8 +249,14 @@ fn snapshot_round_trips_and_rejects_invalid() {
     };
     let range = r#""lowest":0.1,"highest":0.9"#;
     refused(r#"{"method":"platt","slope":-1.0,"offset":0.0}"#, range);
-    refused(r#"{"method":"isotonic","corners":[[0.1,0.5],[0.2,0.4]]}"#, range);
-    refused(r#"{"method":"isotonic","corners":[[0.2,0.4],[0.2,0.5]]}"#, range);
+    refused(
+        r#"{"method":"isotonic","corners":[[0.1,0.5],[0.2,0.4]]}"#,
+        range,
+    );
+    refused(
+        r#"{"method":"isotonic","corners":[[0.2,0.4],[0.2,0.5]]}"#,
+        range,
+    );
     refused(r#"{"method":"isotonic","corners":[]}"#, range);
     refused(r#"{"method":"isotonic","corners":[[0.1,1.5]]}"#, range);
     refused(r#"{"method":"shift","shift":null}"#, range);
@@ -173,7 +267,9 @@ fn snapshot_round_trips_and_rejects_invalid() {
 /// Returns the smallest squared error of all ways to divide the values into blocks
 /// with non-decreasing means.
 fn least_squares_by_trying_all(values: &[(f64, f64)]) -> f64 {
-    let mean = |block: &[(f64, f64)]| block.iter().map(|(v, w)| v * w).sum::<f64>() / block.iter().map(|(_, w)| w).sum::<f64>();
+    let mean = |block: &[(f64, f64)]| {
+        block.iter().map(|(v, w)| v * w).sum::<f64>() / block.iter().map(|(_, w)| w).sum::<f64>()
+    };
     let mut best = f64::INFINITY;
     for cuts in 0_u32..1 << (values.len() - 1) {
         let (mut error, mut from, mut before, mut falls) = (0.0, 0, f64::NEG_INFINITY, false);
@@ -181,7 +277,10 @@ fn least_squares_by_trying_all(values: &[(f64, f64)]) -> f64 {
             if to == values.len() || cuts & (1 << (to - 1)) != 0 {
                 let m = mean(&values[from..to]);
                 falls |= m < before;
-                error += values[from..to].iter().map(|(v, w)| w * (v - m).powi(2)).sum::<f64>();
+                error += values[from..to]
+                    .iter()
+                    .map(|(v, w)| w * (v - m).powi(2))
+                    .sum::<f64>();
                 (from, before) = (to, m);
             }
         }

@@ -33,18 +33,33 @@ struct Candidate<'a> {
 }
 
 /// Chooses the units and returns the shortened texts.
-pub(super) fn choose(query: &str, texts: &[&str], budget: usize, tokens: &dyn Fn(&str) -> usize) -> Vec<String> {
+pub(super) fn choose(
+    query: &str,
+    texts: &[&str],
+    budget: usize,
+    tokens: &dyn Fn(&str) -> usize,
+) -> Vec<String> {
     let mut candidates: Vec<_> = texts
         .iter()
         .enumerate()
         .flat_map(|(text, words)| {
-            let of = move |unit: Unit| Candidate { text, words: &words[unit.range.clone()], unit, worth: 0.0 };
+            let of = move |unit: Unit| Candidate {
+                text,
+                words: &words[unit.range.clone()],
+                unit,
+                worth: 0.0,
+            };
             units(words).into_iter().map(of)
         })
         .collect();
     weigh(query, &mut candidates);
     let mut order: Vec<_> = (0..candidates.len()).collect();
-    order.sort_by(|a, b| candidates[*b].worth.total_cmp(&candidates[*a].worth).then(a.cmp(b)));
+    order.sort_by(|a, b| {
+        candidates[*b]
+            .worth
+            .total_cmp(&candidates[*a].worth)
+            .then(a.cmp(b))
+    });
     let (mut kept, mut left) = (Vec::new(), budget);
     for index in order {
         let needed = tokens(candidates[index].words);
@@ -57,7 +72,9 @@ pub(super) fn choose(query: &str, texts: &[&str], budget: usize, tokens: &dyn Fn
     // until the whole text fits.
     loop {
         let chosen: BTreeSet<_> = kept.iter().copied().collect();
-        let joined: Vec<_> = (0..texts.len()).map(|text| join(texts[text], text, &candidates, &chosen)).collect();
+        let joined: Vec<_> = (0..texts.len())
+            .map(|text| join(texts[text], text, &candidates, &chosen))
+            .collect();
         if kept.is_empty() || joined.iter().map(|text| tokens(text)).sum::<usize>() <= budget {
             return joined;
         }
@@ -94,7 +111,9 @@ fn weigh(query: &str, candidates: &mut [Candidate<'_>]) {
             && candidates[index - 1].text == candidates[index].text
             && candidates[index - 1].words.ends_with(':');
         if introduces {
-            candidates[index - 1].worth = candidates[index - 1].worth.max(INTRODUCTION * candidates[index].worth);
+            candidates[index - 1].worth = candidates[index - 1]
+                .worth
+                .max(INTRODUCTION * candidates[index].worth);
         }
     }
 }
@@ -102,7 +121,9 @@ fn weigh(query: &str, candidates: &mut [Candidate<'_>]) {
 fn literal(kind: Kind, text: &str) -> f64 {
     if kind == Kind::Code || text.contains('`') || text.starts_with("$ ") {
         COMMAND
-    } else if kind != Kind::Heading && words(text).any(|word| is_number(word) || is_identifier(word)) {
+    } else if kind != Kind::Heading
+        && words(text).any(|word| is_number(word) || is_identifier(word))
+    {
         LITERAL
     } else {
         0.0
@@ -111,10 +132,19 @@ fn literal(kind: Kind, text: &str) -> f64 {
 
 /// Joins the chosen units of one text in their order. The white space between neighbours is kept;
 /// where units were left out, the largest break among them is used.
-fn join(whole: &str, text: usize, candidates: &[Candidate<'_>], chosen: &BTreeSet<usize>) -> String {
+fn join(
+    whole: &str,
+    text: usize,
+    candidates: &[Candidate<'_>],
+    chosen: &BTreeSet<usize>,
+) -> String {
     let mut joined = String::new();
     let mut end = None;
-    for candidate in chosen.iter().map(|index| &candidates[*index]).filter(|c| c.text == text) {
+    for candidate in chosen
+        .iter()
+        .map(|index| &candidates[*index])
+        .filter(|c| c.text == text)
+    {
         if let Some(end) = end {
             let between = &whole[end..candidate.unit.range.start];
             joined.push_str(match between.matches('\n').count() {

@@ -29,7 +29,11 @@ impl Compressed {
     /// Returns the share of tokens that is left, 0 to 1; 1 if there were none.
     #[must_use]
     pub fn ratio(&self) -> f64 {
-        if self.tokens_before == 0 { 1.0 } else { self.tokens_after as f64 / self.tokens_before as f64 }
+        if self.tokens_before == 0 {
+            1.0
+        } else {
+            self.tokens_after as f64 / self.tokens_before as f64
+        }
     }
 }
 
@@ -37,7 +41,12 @@ impl Compressed {
 /// text comes first. Texts that fit are not changed. Every unit that is kept is unchanged and in
 /// its original order, and no code block is cut. The same input always gives the same output.
 #[must_use]
-pub fn compress(query: &str, texts: &[&str], target_tokens: usize, count: &dyn Fn(&str) -> usize) -> Compressed {
+pub fn compress(
+    query: &str,
+    texts: &[&str],
+    target_tokens: usize,
+    count: &dyn Fn(&str) -> usize,
+) -> Compressed {
     let tokens = |text: &str| if text.is_empty() { 0 } else { count(text) };
     let tokens_before = texts.iter().map(|text| tokens(text)).sum();
     let texts: Vec<String> = if tokens_before <= target_tokens {
@@ -45,12 +54,21 @@ pub fn compress(query: &str, texts: &[&str], target_tokens: usize, count: &dyn F
     } else {
         choose::choose(query, texts, target_tokens, &tokens)
     };
-    Compressed { tokens_after: texts.iter().map(|text| tokens(text)).sum(), tokens_before, texts }
+    Compressed {
+        tokens_after: texts.iter().map(|text| tokens(text)).sum(),
+        tokens_before,
+        texts,
+    }
 }
 
 /// Shortens the texts of passages in place and returns the share of tokens that is left. Titles,
 /// headings and the other fields are not changed.
-pub fn compress_passages(query: &str, passages: &mut [Passage], target_tokens: usize, count: &dyn Fn(&str) -> usize) -> f64 {
+pub fn compress_passages(
+    query: &str,
+    passages: &mut [Passage],
+    target_tokens: usize,
+    count: &dyn Fn(&str) -> usize,
+) -> f64 {
     let texts: Vec<_> = passages.iter().map(|p| p.text.as_str()).collect();
     let compressed = compress(query, &texts, target_tokens, count);
     let ratio = compressed.ratio();
@@ -79,7 +97,9 @@ impl Compressor {
 
 impl std::fmt::Debug for Compressor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Compressor").field("target_tokens", &self.target_tokens).finish_non_exhaustive()
+        f.debug_struct("Compressor")
+            .field("target_tokens", &self.target_tokens)
+            .finish_non_exhaustive()
     }
 }
 
@@ -88,8 +108,8 @@ impl std::fmt::Debug for Compressor {
 pub const fn note(chosen: Compression) -> Option<&'static str> {
     match chosen {
         Compression::Llmlingua => Some(
-            "context_compression: llmlingua selects picket's own extractive compression (whole sentences and commands by their relevance); \
-             the published LLMLingua model is not used",
+            "context_compression: llmlingua selects picket's own extractive compression (whole \
+             sentences and commands by their relevance); the published LLMLingua model is not used",
         ),
         Compression::None | Compression::Extractive => None,
     }
@@ -101,7 +121,11 @@ pub const fn note(chosen: Compression) -> Option<&'static str> {
 pub fn rough_tokens(text: &str) -> usize {
     let of_run = |run: &str| run.chars().count().div_ceil(4);
     let words: usize = text.split(|c: char| !c.is_alphanumeric()).map(of_run).sum();
-    words + text.chars().filter(|c| !c.is_alphanumeric() && !c.is_whitespace()).count()
+    words
+        + text
+            .chars()
+            .filter(|c| !c.is_alphanumeric() && !c.is_whitespace())
+            .count()
 }
 
 #[cfg(test)]

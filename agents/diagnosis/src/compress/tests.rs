@@ -32,7 +32,10 @@ The team has a channel for questions. Everybody is welcome there.
 ";
 
 fn kinds(text: &str) -> Vec<(Kind, &str)> {
-    units(text).into_iter().map(|unit| (unit.kind, &text[unit.range])).collect()
+    units(text)
+        .into_iter()
+        .map(|unit| (unit.kind, &text[unit.range]))
+        .collect()
 }
 
 #[test]
@@ -41,41 +44,83 @@ fn splits_markdown_into_units() {
     let expected = [
         (Kind::Heading, "# Volume fills up"),
         (Kind::Heading, "## Meaning"),
-        (Kind::Sentence, "A volume has less than 10% of its space left."),
-        (Kind::Sentence, "Writes will fail soon, e.g. those of a database."),
+        (
+            Kind::Sentence,
+            "A volume has less than 10% of its space left.",
+        ),
+        (
+            Kind::Sentence,
+            "Writes will fail soon, e.g. those of a database.",
+        ),
         (Kind::Heading, "## Diagnosis"),
         (Kind::Sentence, "See which claim it is:"),
-        (Kind::Code, "```shell\n$ kubectl get pvc -n shop\n\n$ kubectl exec -n shop db-0 -- df -h /data\n```"),
+        (
+            Kind::Code,
+            "```shell\n$ kubectl get pvc -n shop\n\n$ kubectl exec -n shop db-0 -- df -h /data\n```",
+        ),
         (Kind::Sentence, "The team has a channel for questions."),
         (Kind::Sentence, "Everybody is welcome there."),
         (Kind::Heading, "## Mitigation"),
-        (Kind::Line, "1. Delete old snapshots\n   and write-ahead logs."),
-        (Kind::Line, "2. Grow the claim with `kubectl patch pvc data-db-0` to 20Gi."),
+        (
+            Kind::Line,
+            "1. Delete old snapshots\n   and write-ahead logs.",
+        ),
+        (
+            Kind::Line,
+            "2. Grow the claim with `kubectl patch pvc data-db-0` to 20Gi.",
+        ),
         (Kind::Line, "| size | price |"),
         (Kind::Line, "| 20Gi | $4 |"),
     ];
     assert_eq!(found, expected);
-    assert_eq!(kinds("Run this:\n\n    oc get nodes\n\n    oc adm top\nThen wait.")[1], (Kind::Code, "    oc get nodes\n\n    oc adm top"));
-    assert_eq!(kinds("```\nnever closed. And more")[0], (Kind::Code, "```\nnever closed. And more"));
+    assert_eq!(
+        kinds("Run this:\n\n    oc get nodes\n\n    oc adm top\nThen wait.")[1],
+        (Kind::Code, "    oc get nodes\n\n    oc adm top")
+    );
+    assert_eq!(
+        kinds("```\nnever closed. And more")[0],
+        (Kind::Code, "```\nnever closed. And more")
+    );
     assert_eq!(kinds("Use `a. B` here. It is v1.2 of i.e. Kube.").len(), 2);
 }
 
 #[test]
 fn keeps_text_that_fits() {
     let whole = compress("volume", &[RUNBOOK, ""], 10_000, &rough_tokens);
-    assert_eq!((whole.texts, whole.tokens_after), (vec![RUNBOOK.to_owned(), String::new()], whole.tokens_before));
+    assert_eq!(
+        (whole.texts, whole.tokens_after),
+        (vec![RUNBOOK.to_owned(), String::new()], whole.tokens_before)
+    );
     assert!((compress("q", &[], 5, &rough_tokens).ratio() - 1.0).abs() < f64::EPSILON);
 }
 
 #[test]
 fn keeps_relevant_sentences_and_commands() {
-    let asked = compress("which claim of the volume is it", &[RUNBOOK], 85, &rough_tokens);
+    let asked = compress(
+        "which claim of the volume is it",
+        &[RUNBOOK],
+        85,
+        &rough_tokens,
+    );
     let text = &asked.texts[0];
     assert!(asked.tokens_after <= 85 && asked.ratio() < 0.6, "{asked:?}");
-    assert!(text.contains("See which claim it is:\n\n```shell\n$ kubectl get pvc -n shop\n\n$ kubectl exec"), "{text}");
-    assert!(text.contains("less than 10% of its space") && !text.contains("channel") && !text.contains("welcome"), "{text}");
+    assert!(
+        text.contains(
+            "See which claim it is:\n\n```shell\n$ kubectl get pvc -n shop\n\n$ kubectl exec"
+        ),
+        "{text}"
+    );
+    assert!(
+        text.contains("less than 10% of its space")
+            && !text.contains("channel")
+            && !text.contains("welcome"),
+        "{text}"
+    );
     let asked = compress("how to grow a claim", &[RUNBOOK], 30, &rough_tokens);
-    assert!(asked.texts[0].contains("2. Grow the claim with `kubectl patch pvc data-db-0` to 20Gi."), "{asked:?}");
+    assert!(
+        asked.texts[0].contains("2. Grow the claim with `kubectl patch pvc data-db-0` to 20Gi."),
+        "{asked:?}"
+    );
 }
 
 #[test]
@@ -83,7 +128,11 @@ fn a_code_block_that_does_not_fit_is_left_out_whole() {
     for budget in 0..60 {
         let kept = compress("kubectl get pvc", &[RUNBOOK], budget, &rough_tokens);
         assert!(kept.tokens_after <= budget);
-        assert_eq!(kept.texts[0].contains("kubectl get pvc"), kept.texts[0].contains("df -h /data\n```"), "{kept:?}");
+        assert_eq!(
+            kept.texts[0].contains("kubectl get pvc"),
+            kept.texts[0].contains("df -h /data\n```"),
+            "{kept:?}"
+        );
     }
 }
 
@@ -106,15 +155,31 @@ fn changes_only_passage_text() {
         remedies: vec![picket_core::action::RemediationKind::ExpandVolume],
     };
     let mut passages = [passage.clone()];
-    let ratio = Compressor { target_tokens: 40, count: Arc::new(rough_tokens) }.shorten("snapshots", &mut passages);
-    assert!(ratio > 0.0 && ratio < 0.4 && rough_tokens(&passages[0].text) <= 40, "{ratio}");
-    assert_eq!(Passage { text: RUNBOOK.to_owned(), ..passages[0].clone() }, passage);
+    let ratio = Compressor {
+        target_tokens: 40,
+        count: Arc::new(rough_tokens),
+    }
+    .shorten("snapshots", &mut passages);
+    assert!(
+        ratio > 0.0 && ratio < 0.4 && rough_tokens(&passages[0].text) <= 40,
+        "{ratio}"
+    );
+    assert_eq!(
+        Passage {
+            text: RUNBOOK.to_owned(),
+            ..passages[0].clone()
+        },
+        passage
+    );
 }
 
 #[test]
 fn llmlingua_setting_prints_note() {
     assert!(note(Compression::Llmlingua).unwrap().contains("not used"));
-    assert_eq!((note(Compression::None), note(Compression::Extractive)), (None, None));
+    assert_eq!(
+        (note(Compression::None), note(Compression::Extractive)),
+        (None, None)
+    );
 }
 
 /// A tokenizer whose counts do not add up: each text costs two extra tokens.

@@ -23,7 +23,11 @@ pub(super) struct Unit {
 
 /// Returns all units in order. Between them there is only white space.
 pub(super) fn units(text: &str) -> Vec<Unit> {
-    let mut splitter = Splitter { text, units: Vec::new(), open: None };
+    let mut splitter = Splitter {
+        text,
+        units: Vec::new(),
+        open: None,
+    };
     for line in text.split_inclusive('\n') {
         // Both are slices of the same text, so the difference of their addresses
         // is the line's position.
@@ -60,7 +64,9 @@ impl Splitter<'_> {
             }
             return;
         }
-        let fence = ["```", "~~~"].into_iter().find(|fence| trimmed.starts_with(fence));
+        let fence = ["```", "~~~"]
+            .into_iter()
+            .find(|fence| trimmed.starts_with(fence));
         let indented = line.starts_with("    ") || line.starts_with('\t');
         if trimmed.is_empty() {
             // A blank line may be part of an indented code block. It ends every other block.
@@ -81,7 +87,14 @@ impl Splitter<'_> {
             match &mut self.open {
                 Some((OpenBlock::Item | OpenBlock::Paragraph, range)) => range.end = end,
                 Some((OpenBlock::Indented, range)) if indented => range.end = end,
-                _ => self.start(if indented { OpenBlock::Indented } else { OpenBlock::Paragraph }, start..end),
+                _ => self.start(
+                    if indented {
+                        OpenBlock::Indented
+                    } else {
+                        OpenBlock::Paragraph
+                    },
+                    start..end,
+                ),
             }
         }
     }
@@ -101,24 +114,40 @@ impl Splitter<'_> {
     }
 
     fn take(&mut self, kind: Kind) {
-        let Some((_, range)) = self.open.take() else { return };
+        let Some((_, range)) = self.open.take() else {
+            return;
+        };
         let text = self.text;
-        let parts = if kind == Kind::Sentence { sentences(text, range) } else { vec![range] };
-        self.units.extend(parts.into_iter().map(|range| Unit { range: trimmed(text, range, kind), kind }));
+        let parts = if kind == Kind::Sentence {
+            sentences(text, range)
+        } else {
+            vec![range]
+        };
+        self.units.extend(parts.into_iter().map(|range| Unit {
+            range: trimmed(text, range, kind),
+            kind,
+        }));
     }
 }
 
 /// Removes the white space around a unit; code keeps the indentation of its first line.
 fn trimmed(text: &str, range: Range<usize>, kind: Kind) -> Range<usize> {
     let part = &text[range.clone()];
-    let lead = if kind == Kind::Code { 0 } else { part.len() - part.trim_start().len() };
+    let lead = if kind == Kind::Code {
+        0
+    } else {
+        part.len() - part.trim_start().len()
+    };
     range.start + lead..range.start + part.trim_end().len()
 }
 
 fn is_item(trimmed: &str) -> bool {
     let after_number = trimmed.trim_start_matches(|c: char| c.is_ascii_digit());
-    ["- ", "* ", "+ "].iter().any(|mark| trimmed.starts_with(mark))
-        || (after_number.len() < trimmed.len() && (after_number.starts_with(". ") || after_number.starts_with(") ")))
+    ["- ", "* ", "+ "]
+        .iter()
+        .any(|mark| trimmed.starts_with(mark))
+        || (after_number.len() < trimmed.len()
+            && (after_number.starts_with(". ") || after_number.starts_with(") ")))
 }
 
 /// Abbreviations that do not end a sentence.
@@ -138,9 +167,17 @@ fn sentences(text: &str, range: Range<usize>) -> Vec<Range<usize>> {
         }
         let rest = &part[at + 1..];
         let next = rest.trim_start();
-        let begins = next.starts_with(|c: char| c.is_uppercase() || c.is_ascii_digit() || matches!(c, '`' | '*' | '"' | '['));
-        let last_word = part[from..=at].rsplit(char::is_whitespace).next().unwrap_or_default().to_lowercase();
-        let ends = rest.len() > next.len() && begins && !ABBREVIATIONS.contains(&last_word.trim_start_matches('('));
+        let begins = next.starts_with(|c: char| {
+            c.is_uppercase() || c.is_ascii_digit() || matches!(c, '`' | '*' | '"' | '[')
+        });
+        let last_word = part[from..=at]
+            .rsplit(char::is_whitespace)
+            .next()
+            .unwrap_or_default()
+            .to_lowercase();
+        let ends = rest.len() > next.len()
+            && begins
+            && !ABBREVIATIONS.contains(&last_word.trim_start_matches('('));
         if ends {
             found.push(range.start + from..range.start + at + 1);
             from = at + (rest.len() - next.len()) + 1;

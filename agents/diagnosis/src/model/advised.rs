@@ -31,8 +31,8 @@ const INCIDENTS_MAX: usize = 128;
 const ROUNDS_MAX: u32 = 4;
 /// Number of candidates whose passages the models get.
 const PASSAGES_FOR: usize = 3;
-/// If a model's server fails this often in a row, the model is not asked for `BACKOFF_MS`. Otherwise
-/// every incident would wait for its timeout.
+/// If a model's server fails this often in a row, the model is not asked for `BACKOFF_MS`.
+/// Otherwise every incident would wait for its timeout.
 const FAILURES_MAX: u32 = 3;
 const BACKOFF_MS: i64 = 60_000;
 
@@ -71,7 +71,10 @@ pub struct AdvisedEngine<M> {
 
 impl<M> std::fmt::Debug for AdvisedEngine<M> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("AdvisedEngine").field("evidence", &self.evidence).field("models", &self.panel.models.len()).finish_non_exhaustive()
+        f.debug_struct("AdvisedEngine")
+            .field("evidence", &self.evidence)
+            .field("models", &self.panel.models.len())
+            .finish_non_exhaustive()
     }
 }
 
@@ -79,8 +82,16 @@ impl<M: ModelClient> AdvisedEngine<M> {
     #[must_use]
     pub fn new(evidence: EvidenceEngine, panel: Panel<M>) -> Self {
         let failures = vec![(0, Timestamp(0)); panel.models.len()];
-        let state = PanelState { spend: SpendTracker::new(panel.caps), consultations: BTreeMap::new(), failures };
-        Self { evidence, panel, state: Mutex::new(state) }
+        let state = PanelState {
+            spend: SpendTracker::new(panel.caps),
+            consultations: BTreeMap::new(),
+            failures,
+        };
+        Self {
+            evidence,
+            panel,
+            state: Mutex::new(state),
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, PanelState> {
@@ -90,15 +101,26 @@ impl<M: ModelClient> AdvisedEngine<M> {
     /// Starts calls to the models if there is something new to ask.
     fn ask(&self, analysis: &Analysis, context: &DiagnosisContext) -> PortResult<()> {
         let (incident, subject) = (&analysis.fresh, subject_of(&analysis.diagnosis));
-        let over = |c: &Consultation| c.is_running() || c.rounds >= ROUNDS_MAX || c.applies_to(&subject);
-        if self.state().consultations.get(&incident.id).is_some_and(over) {
+        let over =
+            |c: &Consultation| c.is_running() || c.rounds >= ROUNDS_MAX || c.applies_to(&subject);
+        if self
+            .state()
+            .consultations
+            .get(&incident.id)
+            .is_some_and(over)
+        {
             return Ok(());
         }
         // The search may take long, so it runs without the lock.
         let passages = self.passages(incident, &analysis.weighed, context)?;
         let mut question = Question::about(incident, context, &analysis.weighed, passages);
         if let Some(compressor) = &self.panel.compressor {
-            let asked: Vec<_> = analysis.weighed.iter().take(PASSAGES_FOR).map(|one| query(incident, one, None)).collect();
+            let asked: Vec<_> = analysis
+                .weighed
+                .iter()
+                .take(PASSAGES_FOR)
+                .map(|one| query(incident, one, None))
+                .collect();
             compressor.shorten(&asked.join(". "), &mut question.passages);
             question.passages.retain(|passage| !passage.text.is_empty());
         }
@@ -106,41 +128,90 @@ impl<M: ModelClient> AdvisedEngine<M> {
         let mut state = self.state();
         let earlier = state.consultations.get(&incident.id);
         let rounds = earlier.map_or(0, |c| c.rounds) + 1;
-        let bills = earlier.map_or_else(|| vec![Bill::default(); self.panel.models.len()], |c| c.bills.clone());
-        let calls =
-            (0..self.panel.models.len()).map(|place| self.begin(&mut state, place, incident, &question, rounds, context.now)).collect();
-        let consultation = Consultation { subject, question, calls, bills, rounds, asked_at: context.now };
-        state.consultations.insert(incident.id.clone(), consultation);
+        let bills = earlier.map_or_else(
+            || vec![Bill::default(); self.panel.models.len()],
+            |c| c.bills.clone(),
+        );
+        let calls = (0..self.panel.models.len())
+            .map(|place| self.begin(&mut state, place, incident, &question, rounds, context.now))
+            .collect();
+        let consultation = Consultation {
+            subject,
+            question,
+            calls,
+            bills,
+            rounds,
+            asked_at: context.now,
+        };
+        state
+            .consultations
+            .insert(incident.id.clone(), consultation);
         if state.consultations.len() > INCIDENTS_MAX {
-            let oldest = state.consultations.iter().min_by_key(|(_, c)| c.asked_at).map(|(id, _)| id.clone());
+            let oldest = state
+                .consultations
+                .iter()
+                .min_by_key(|(_, c)| c.asked_at)
+                .map(|(id, _)| id.clone());
             oldest.map(|id| state.consultations.remove(&id));
         }
         Ok(())
     }
 
-    fn passages(&self, incident: &Incident, weighed: &[ScoredCause], context: &DiagnosisContext) -> PortResult<Vec<Passage>> {
+    fn passages(
+        &self,
+        incident: &Incident,
+        weighed: &[ScoredCause],
+        context: &DiagnosisContext,
+    ) -> PortResult<Vec<Passage>> {
         let mut found = Vec::new();
         for one in weighed.iter().take(PASSAGES_FOR) {
             let action = remedy_of(one, incident, context);
             let passages = self.evidence.passages(incident, one, action.as_ref())?;
             // Take only two passages per candidate, so that there is room for the others.
-            found.extend(passages.into_iter().filter(|p| p.cause == Some(one.cause)).take(2));
+            found.extend(
+                passages
+                    .into_iter()
+                    .filter(|p| p.cause == Some(one.cause))
+                    .take(2),
+            );
         }
         Ok(found)
     }
 
-    fn begin(&self, state: &mut PanelState, place: usize, incident: &Incident, question: &Question, round: u32, now: Timestamp) -> Call {
+    fn begin(
+        &self,
+        state: &mut PanelState,
+        place: usize,
+        incident: &Incident,
+        question: &Question,
+        round: u32,
+        now: Timestamp,
+    ) -> Call {
         let (model, price) = &self.panel.models[place];
         let (failures, last) = state.failures[place];
         if failures >= FAILURES_MAX && now.since_ms(last) < BACKOFF_MS {
-            let why = format!("its server failed {failures} times in a row and is left alone for a minute");
+            let why = format!(
+                "its server failed {failures} times in a row and is left alone for a minute"
+            );
             return Call::Finished(Err(Unusable::Unavailable { why }));
         }
         let request = request(question, self.panel.output_tokens_max);
-        match state.spend.reserve(&incident.id, price.micro_usd(price.max_usage(&request)), now) {
+        match state.spend.reserve(
+            &incident.id,
+            price.micro_usd(price.max_usage(&request)),
+            now,
+        ) {
             Err(why) => Call::Finished(Err(why)),
             Ok(reservation) => {
-                let key = Digest::of(format!("{}\n{round}\n{place}\n{}\n{}", incident.id, model.model(), now.0).as_bytes());
+                let key = Digest::of(
+                    format!(
+                        "{}\n{round}\n{place}\n{}\n{}",
+                        incident.id,
+                        model.model(),
+                        now.0
+                    )
+                    .as_bytes(),
+                );
                 model.begin(&key, request);
                 Call::Running { key, reservation }
             }
@@ -164,17 +235,30 @@ impl<M: ModelClient> AdvisedEngine<M> {
         };
         for (place, key, reservation) in running {
             let (model, price) = &self.panel.models[place];
-            let Some(ModelReply { text, usage }) = model.collect(&key, self.panel.wait_ms).await else { continue };
+            let Some(ModelReply { text, usage }) = model.collect(&key, self.panel.wait_ms).await
+            else {
+                continue;
+            };
             let mut state = self.state();
             let cost = usage.map(|u| price.micro_usd(u));
             if let Some(micro_usd) = cost {
                 state.spend.settle(reservation, micro_usd);
             }
-            let failed = matches!(text, Err(Unusable::TimedOut | Unusable::Unavailable { .. } | Unusable::RateLimited));
-            state.failures[place] = if failed { (state.failures[place].0 + 1, now) } else { (0, now) };
-            let Some(consultation) = state.consultations.get_mut(&incident.id) else { continue };
+            let failed = matches!(
+                text,
+                Err(Unusable::TimedOut | Unusable::Unavailable { .. } | Unusable::RateLimited)
+            );
+            state.failures[place] = if failed {
+                (state.failures[place].0 + 1, now)
+            } else {
+                (0, now)
+            };
+            let Some(consultation) = state.consultations.get_mut(&incident.id) else {
+                continue;
+            };
             // Another call of `diagnose` may already have stored this answer.
-            if matches!(&consultation.calls[place], Call::Running { key: running, .. } if *running == key) {
+            if matches!(&consultation.calls[place], Call::Running { key: running, .. } if *running == key)
+            {
                 let bill = &mut consultation.bills[place];
                 bill.tokens += usage.map_or(0, picket_core::opinion::Usage::tokens);
                 bill.micro_usd += cost.unwrap_or(0);
@@ -185,32 +269,58 @@ impl<M: ModelClient> AdvisedEngine<M> {
     }
 
     fn opinions(&self, analysis: &Analysis, context: &DiagnosisContext) -> Vec<Opinion> {
-        let Some(consultation) = self.state().consultations.get(&analysis.fresh.id).cloned() else { return Vec::new() };
+        let Some(consultation) = self.state().consultations.get(&analysis.fresh.id).cloned() else {
+            return Vec::new();
+        };
         let subject: Subject = subject_of(&analysis.diagnosis);
         let opinion = |(place, call): (usize, &Call)| {
             let model = self.panel.models[place].0.model().to_owned();
             let (stance, citations) = match call {
                 Call::Running { .. } => (Stance::Pending, Vec::new()),
                 Call::Finished(Err(why)) => (Stance::Unusable { why: why.clone() }, Vec::new()),
-                Call::Finished(Ok(answer)) => match check_answer(&model, answer, &consultation.question, &analysis.fresh, context) {
-                    Ok(answered) => (stance(&subject, answered, &analysis.weighed), answer.citations.clone()),
+                Call::Finished(Ok(answer)) => match check_answer(
+                    &model,
+                    answer,
+                    &consultation.question,
+                    &analysis.fresh,
+                    context,
+                ) {
+                    Ok(answered) => (
+                        stance(&subject, answered, &analysis.weighed),
+                        answer.citations.clone(),
+                    ),
                     Err(why) => (Stance::Unusable { why }, answer.citations.clone()),
                 },
             };
             let Bill { tokens, micro_usd } = consultation.bills[place];
-            Opinion { model, stance, citations, tokens, cost_usd: micro_usd as f64 / 1e6 }
+            Opinion {
+                model,
+                stance,
+                citations,
+                tokens,
+                cost_usd: micro_usd as f64 / 1e6,
+            }
         };
         consultation.calls.iter().enumerate().map(opinion).collect()
     }
 }
 
 impl<M: ModelClient> DiagnosticEngine for AdvisedEngine<M> {
-    async fn diagnose(&self, incident: &Incident, context: &DiagnosisContext) -> PortResult<Diagnosis> {
+    async fn diagnose(
+        &self,
+        incident: &Incident,
+        context: &DiagnosisContext,
+    ) -> PortResult<Diagnosis> {
         let analysis = self.evidence.examine(incident, context)?;
-        // Skip the models if no action can follow: the incident is self-healing, or the evidence is too old or too new.
+        // Skip the models if no action can follow: the incident is self-healing, or the evidence is
+        // too old or too new.
         let settled = matches!(
             analysis.diagnosis.verdict,
-            Verdict::Abstained { why: Abstention::Stale | Abstention::SelfHealing { .. } | Abstention::TooEarly { .. } }
+            Verdict::Abstained {
+                why: Abstention::Stale
+                    | Abstention::SelfHealing { .. }
+                    | Abstention::TooEarly { .. }
+            }
         );
         if self.panel.models.is_empty() || settled {
             return Ok(analysis.diagnosis);
@@ -218,7 +328,8 @@ impl<M: ModelClient> DiagnosticEngine for AdvisedEngine<M> {
         self.ask(&analysis, context)?;
         self.collect(&analysis.fresh, context.now).await;
         let opinions = self.opinions(&analysis, context);
-        let needed = subject_of(&analysis.diagnosis).map_or(1.0, |(cause, _)| self.evidence.required_confidence(cause));
+        let needed = subject_of(&analysis.diagnosis)
+            .map_or(1.0, |(cause, _)| self.evidence.required_confidence(cause));
         Ok(combine(analysis.diagnosis, opinions, needed))
     }
 }

@@ -33,44 +33,90 @@ pub(super) fn read(text: &str, question: &Question) -> Result<Answer, Unusable> 
     if text.len() > ANSWER_MAX_BYTES {
         return Err(Unusable::TooLong);
     }
-    let wrong = |why: &str| Unusable::Malformed { why: why.to_owned() };
-    let value: serde_json::Value = serde_json::from_str(text.trim()).map_err(|_| wrong("it is not JSON"))?;
+    let wrong = |why: &str| Unusable::Malformed {
+        why: why.to_owned(),
+    };
+    let value: serde_json::Value =
+        serde_json::from_str(text.trim()).map_err(|_| wrong("it is not JSON"))?;
     let object = value.as_object().ok_or_else(|| wrong("it is no object"))?;
-    if object.keys().any(|key| !["cause", "service", "probability", "citations", "action"].contains(&key.as_str())) {
+    if object.keys().any(|key| {
+        !["cause", "service", "probability", "citations", "action"].contains(&key.as_str())
+    }) {
         return Err(wrong("it has fields that were not asked for"));
     }
-    let text = |key: &str| object.get(key).and_then(|v| v.as_str()).ok_or_else(|| wrong(&format!("its `{key}` is no text")));
-    let probability =
-        object.get("probability").and_then(serde_json::Value::as_f64).ok_or_else(|| wrong("its `probability` is no number"))?;
+    let text = |key: &str| {
+        object
+            .get(key)
+            .and_then(|v| v.as_str())
+            .ok_or_else(|| wrong(&format!("its `{key}` is no text")))
+    };
+    let probability = object
+        .get("probability")
+        .and_then(serde_json::Value::as_f64)
+        .ok_or_else(|| wrong("its `probability` is no number"))?;
     if !probability.is_finite() || !(0.0..=1.0).contains(&probability) {
         return Err(wrong("its `probability` is not between 0 and 1"));
     }
-    let cited = object.get("citations").and_then(|v| v.as_array()).ok_or_else(|| wrong("its `citations` are no list"))?;
-    let citations: Vec<String> = cited.iter().filter_map(|v| v.as_str().map(str::to_owned)).collect();
+    let cited = object
+        .get("citations")
+        .and_then(|v| v.as_array())
+        .ok_or_else(|| wrong("its `citations` are no list"))?;
+    let citations: Vec<String> = cited
+        .iter()
+        .filter_map(|v| v.as_str().map(str::to_owned))
+        .collect();
     if citations.len() != cited.len() {
         return Err(wrong("a citation is no text"));
     }
     let cause = named(text("cause")?, UNKNOWN, &Cause::ALL, Cause::as_str, "cause")?;
     let offered: Vec<_> = question.actions.iter().copied().collect();
-    let action = named(text("action")?, NO_ACTION, &offered, RemediationKind::as_str, "action")?;
+    let action = named(
+        text("action")?,
+        NO_ACTION,
+        &offered,
+        RemediationKind::as_str,
+        "action",
+    )?;
     let service = text("service")?;
-    let place = (0..question.services.len()).find(|i| service_id(*i) == service).ok_or_else(|| off_catalogue("service"))?;
+    let place = (0..question.services.len())
+        .find(|i| service_id(*i) == service)
+        .ok_or_else(|| off_catalogue("service"))?;
     let evidence: BTreeSet<_> = question.evidence.iter().map(|e| e.id.as_str()).collect();
-    let passages: BTreeSet<_> = (0..question.passages.len()).filter(|i| citations.contains(&passage_id(*i))).collect();
+    let passages: BTreeSet<_> = (0..question.passages.len())
+        .filter(|i| citations.contains(&passage_id(*i)))
+        .collect();
     let passage_ids: BTreeSet<_> = passages.iter().map(|i| passage_id(*i)).collect();
     let exists = |id: &String| evidence.contains(id.as_str()) || passage_ids.contains(id);
-    if !citations.iter().all(exists) || (cause.is_some() && !citations.iter().any(|id| evidence.contains(id.as_str()))) {
+    if !citations.iter().all(exists)
+        || (cause.is_some() && !citations.iter().any(|id| evidence.contains(id.as_str())))
+    {
         return Err(Unusable::Uncited);
     }
-    Ok(Answer { cause, service: question.services[place].clone(), probability, citations, passages, action })
+    Ok(Answer {
+        cause,
+        service: question.services[place].clone(),
+        probability,
+        citations,
+        passages,
+        action,
+    })
 }
 
 fn off_catalogue(what: &str) -> Unusable {
-    // The model's wording is not repeated, because it may contain text from outside sources and would reach people and records.
-    Unusable::OffCatalogue { why: format!("its {what} is none that was offered") }
+    // The model's wording is not repeated, because it may contain text from outside sources and
+    // would reach people and records.
+    Unusable::OffCatalogue {
+        why: format!("its {what} is none that was offered"),
+    }
 }
 
-fn named<T: Copy>(text: &str, nothing: &str, all: &[T], name: fn(T) -> &'static str, what: &str) -> Result<Option<T>, Unusable> {
+fn named<T: Copy>(
+    text: &str,
+    nothing: &str,
+    all: &[T],
+    name: fn(T) -> &'static str,
+    what: &str,
+) -> Result<Option<T>, Unusable> {
     match all.iter().copied().find(|one| name(*one) == text) {
         None if text == nothing => Ok(None),
         None => Err(off_catalogue(what)),

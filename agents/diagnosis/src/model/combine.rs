@@ -20,12 +20,19 @@ const DOUBT_ODDS: f64 = 0.577;
 /// Adds the opinions to the diagnosis. `needed` is the confidence needed to name its cause, 0 to 1.
 pub(super) fn combine(mut diagnosis: Diagnosis, opinions: Vec<Opinion>, needed: f64) -> Diagnosis {
     diagnosis.cost_usd = opinions.iter().map(|o| o.cost_usd).sum();
-    let answered: Vec<_> = opinions.iter().filter(|o| !matches!(o.stance, Stance::Pending | Stance::Unusable { .. })).collect();
-    diagnosis.reasoner = answered.iter().fold(diagnosis.reasoner, |all, o| format!("{all}, {}", o.model));
+    let answered: Vec<_> = opinions
+        .iter()
+        .filter(|o| !matches!(o.stance, Stance::Pending | Stance::Unusable { .. }))
+        .collect();
+    diagnosis.reasoner = answered
+        .iter()
+        .fold(diagnosis.reasoner, |all, o| format!("{all}, {}", o.model));
     if let Verdict::Cause { cause, action, .. } = &diagnosis.verdict {
         let cause = *cause;
         if action.is_some() && opinions.iter().any(|o| o.stance == Stance::Pending) {
-            diagnosis.verdict = Verdict::Abstained { why: Abstention::AwaitingOpinion };
+            diagnosis.verdict = Verdict::Abstained {
+                why: Abstention::AwaitingOpinion,
+            };
         } else {
             diagnosis.confidence = tempered(diagnosis.confidence, &opinions);
             if diagnosis.confidence < needed {
@@ -34,7 +41,11 @@ pub(super) fn combine(mut diagnosis: Diagnosis, opinions: Vec<Opinion>, needed: 
                     _ => None,
                 });
                 let percent = (diagnosis.confidence * 100.0).floor() as u8;
-                let why = other.map_or(Abstention::LowConfidence { percent }, |other| Abstention::Ambiguous { between: [cause, other] });
+                let why = other.map_or(Abstention::LowConfidence { percent }, |other| {
+                    Abstention::Ambiguous {
+                        between: [cause, other],
+                    }
+                });
                 diagnosis.verdict = Verdict::Abstained { why };
             }
         }
@@ -42,7 +53,13 @@ pub(super) fn combine(mut diagnosis: Diagnosis, opinions: Vec<Opinion>, needed: 
             diagnosis.documents.clear();
             // The candidate stays first in the ranking, but the sentence no longer
             // mentions the proposed action.
-            let text = diagnosis.sentence.split("; I propose to").next().unwrap_or_default().trim_end_matches('.').to_owned();
+            let text = diagnosis
+                .sentence
+                .split("; I propose to")
+                .next()
+                .unwrap_or_default()
+                .trim_end_matches('.')
+                .to_owned();
             let why = if diagnosis.confidence < needed {
                 "the models' opinions lower the confidence too much"
             } else {
@@ -82,10 +99,22 @@ fn words(opinion: &Opinion) -> String {
     match &opinion.stance {
         Stance::Pending => format!("{model} is being asked"),
         Stance::Agrees => format!("{model} agrees"),
-        Stance::Compatible { cause, service } => format!("{model} sees {} on {} besides", cause_words(*cause), service.name),
-        Stance::Disagrees { cause, service } => format!("{model} sees {} on {} instead", cause_words(*cause), service.name),
+        Stance::Compatible { cause, service } => format!(
+            "{model} sees {} on {} besides",
+            cause_words(*cause),
+            service.name
+        ),
+        Stance::Disagrees { cause, service } => format!(
+            "{model} sees {} on {} instead",
+            cause_words(*cause),
+            service.name
+        ),
         Stance::Unknown => format!("{model} names no cause"),
-        Stance::Suggests { cause, service } => format!("{model} suggests {} on {}", cause_words(*cause), service.name),
+        Stance::Suggests { cause, service } => format!(
+            "{model} suggests {} on {}",
+            cause_words(*cause),
+            service.name
+        ),
         Stance::Unusable { why } => format!("{model} was not used: {why}"),
     }
 }

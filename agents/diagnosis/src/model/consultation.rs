@@ -20,7 +20,10 @@ pub(super) type Subject = Option<(Cause, ServiceId)>;
 #[derive(Clone, Debug)]
 pub(super) enum Call {
     /// The call is running; `reservation` holds the money that is reserved for it.
-    Running { key: Digest, reservation: Reservation },
+    Running {
+        key: Digest,
+        reservation: Reservation,
+    },
     /// The call is finished. The answer is checked again at each diagnosis, because the
     /// incident may have changed.
     Finished(Result<Answer, Unusable>),
@@ -54,13 +57,18 @@ impl Consultation {
             Call::Finished(Ok(answer)) => Some(answer),
             _ => None,
         });
-        let names =
-            |answer: &Answer| subject.as_ref().is_some_and(|(cause, service)| answer.cause == Some(*cause) && &answer.service == service);
+        let names = |answer: &Answer| {
+            subject.as_ref().is_some_and(|(cause, service)| {
+                answer.cause == Some(*cause) && &answer.service == service
+            })
+        };
         &self.subject == subject || (answers.clone().next().is_some() && answers.all(names))
     }
 
     pub(super) fn is_running(&self) -> bool {
-        self.calls.iter().any(|call| matches!(call, Call::Running { .. }))
+        self.calls
+            .iter()
+            .any(|call| matches!(call, Call::Running { .. }))
     }
 }
 
@@ -73,17 +81,27 @@ pub(super) fn subject_of(diagnosis: &Diagnosis) -> Subject {
 }
 
 /// Compares a model's answer with the built-in reasoner's result.
-pub(super) fn stance(subject: &Subject, answered: Option<(Cause, ServiceId)>, weighed: &[ScoredCause]) -> Stance {
+pub(super) fn stance(
+    subject: &Subject,
+    answered: Option<(Cause, ServiceId)>,
+    weighed: &[ScoredCause],
+) -> Stance {
     match (subject, answered) {
         (_, None) => Stance::Unknown,
         (None, Some((cause, service))) => Stance::Suggests { cause, service },
-        (Some((named, on)), Some((cause, service))) if *named == cause && *on == service => Stance::Agrees,
+        (Some((named, on)), Some((cause, service))) if *named == cause && *on == service => {
+            Stance::Agrees
+        }
         (Some((named, on)), Some((cause, service))) => {
             // Causes that exclude each other share the probability. If both add up to more than 1,
             // there are two faults and not a choice between two causes.
-            let together =
-                find(weighed, *named, on).map_or(0.0, |w| w.probability) + find(weighed, cause, &service).map_or(0.0, |w| w.probability);
-            if together > 1.0 { Stance::Compatible { cause, service } } else { Stance::Disagrees { cause, service } }
+            let together = find(weighed, *named, on).map_or(0.0, |w| w.probability)
+                + find(weighed, cause, &service).map_or(0.0, |w| w.probability);
+            if together > 1.0 {
+                Stance::Compatible { cause, service }
+            } else {
+                Stance::Disagrees { cause, service }
+            }
         }
     }
 }

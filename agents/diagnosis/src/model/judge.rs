@@ -26,7 +26,9 @@ pub(super) fn check_answer(
     incident: &Incident,
     context: &DiagnosisContext,
 ) -> Result<Option<(Cause, ServiceId)>, Unusable> {
-    let Some(cause) = answer.cause else { return Ok(None) };
+    let Some(cause) = answer.cause else {
+        return Ok(None);
+    };
     // The built-in reasoner found this cause too improbable to weigh, so no
     // observation supports it.
     let weighed = find(&question.weighed, cause, &answer.service).ok_or(Unusable::Uncited)?;
@@ -34,10 +36,25 @@ pub(super) fn check_answer(
     let action = match answer.action {
         None => None,
         Some(kind) if remedy.as_ref().is_some_and(|r| r.kind() == kind) => remedy,
-        Some(kind) => return Err(Unusable::OffCatalogue { why: format!("{kind} is not the remedy for {cause} here") }),
+        Some(kind) => {
+            return Err(Unusable::OffCatalogue {
+                why: format!("{kind} is not the remedy for {cause} here"),
+            });
+        }
     };
-    let evidence: Vec<Evidence> = question.evidence.iter().map(|e| Evidence { weight: weight(weighed, &e.text), ..e.clone() }).collect();
-    let cited = answer.citations.iter().filter(|id| question.evidence.iter().any(|e| &&e.id == id)).cloned();
+    let evidence: Vec<Evidence> = question
+        .evidence
+        .iter()
+        .map(|e| Evidence {
+            weight: weight(weighed, &e.text),
+            ..e.clone()
+        })
+        .collect();
+    let cited = answer
+        .citations
+        .iter()
+        .filter(|id| question.evidence.iter().any(|e| &&e.id == id))
+        .cloned();
     let hypothesis = Hypothesis {
         cause: Some(cause),
         service: answer.service.clone(),
@@ -47,18 +64,41 @@ pub(super) fn check_answer(
         tokens: 0,
         cost_usd: 0.0,
     };
-    let passages: Vec<_> = answer.passages.iter().filter_map(|i| question.passages.get(*i).cloned()).collect();
-    match validate(&hypothesis, action.as_ref(), &evidence, &passages, incident, context) {
+    let passages: Vec<_> = answer
+        .passages
+        .iter()
+        .filter_map(|i| question.passages.get(*i).cloned())
+        .collect();
+    match validate(
+        &hypothesis,
+        action.as_ref(),
+        &evidence,
+        &passages,
+        incident,
+        context,
+    ) {
         Ok(_) => Ok(Some((cause, answer.service.clone()))),
         Err(Rejection::Contradicted(why)) => Err(Unusable::Contradicted { why }),
-        Err(Rejection::NoCause | Rejection::Uncited | Rejection::Rivalled(_)) => Err(Unusable::Uncited),
+        Err(Rejection::NoCause | Rejection::Uncited | Rejection::Rivalled(_)) => {
+            Err(Unusable::Uncited)
+        }
     }
 }
 
-pub(super) fn find<'a>(weighed: &'a [ScoredCause], cause: Cause, service: &ServiceId) -> Option<&'a ScoredCause> {
-    weighed.iter().find(|w| w.cause == cause && &w.service == service)
+pub(super) fn find<'a>(
+    weighed: &'a [ScoredCause],
+    cause: Cause,
+    service: &ServiceId,
+) -> Option<&'a ScoredCause> {
+    weighed
+        .iter()
+        .find(|w| w.cause == cause && &w.service == service)
 }
 
 fn weight(weighed: &ScoredCause, text: &str) -> f64 {
-    weighed.evidence.iter().find(|e| e.text == text).map_or(0.0, |e| e.weight)
+    weighed
+        .evidence
+        .iter()
+        .find(|e| e.text == text)
+        .map_or(0.0, |e| e.weight)
 }

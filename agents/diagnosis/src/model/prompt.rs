@@ -43,7 +43,12 @@ A cause is upstream of its symptoms and begins no later. Prefer what explains al
 /// Builds the request. The same question always gives the same request.
 #[must_use]
 pub(super) fn request(question: &Question, output_tokens_max: u32) -> ModelRequest {
-    ModelRequest { instructions: INSTRUCTIONS.to_owned(), data: data(question).to_string(), schema: schema(question), output_tokens_max }
+    ModelRequest {
+        instructions: INSTRUCTIONS.to_owned(),
+        data: data(question).to_string(),
+        schema: schema(question),
+        output_tokens_max,
+    }
 }
 
 fn data(question: &Question) -> Value {
@@ -53,7 +58,11 @@ fn data(question: &Question) -> Value {
         .enumerate()
         .map(|(i, s)| json!({ "id": service_id(i), "name": clean(&s.to_string(), NAME_CHARS) }))
         .collect();
-    let calls: Vec<_> = question.calls.iter().map(|(a, b)| json!([service_id(*a), service_id(*b)])).collect();
+    let calls: Vec<_> = question
+        .calls
+        .iter()
+        .map(|(a, b)| json!([service_id(*a), service_id(*b)]))
+        .collect();
     let evidence: Vec<_> = question
         .evidence
         .iter()
@@ -115,10 +124,24 @@ pub(super) fn passage_id(index: usize) -> String {
 /// Builds the schema. It uses only features that the structured outputs of both providers support:
 /// types, enums, all fields required and no others allowed.
 fn schema(question: &Question) -> Value {
-    let causes: Vec<_> = Cause::ALL.iter().map(|c| c.as_str()).chain([UNKNOWN]).collect();
-    let actions: Vec<_> = question.actions.iter().map(|k| k.as_str()).chain([NO_ACTION]).collect();
+    let causes: Vec<_> = Cause::ALL
+        .iter()
+        .map(|c| c.as_str())
+        .chain([UNKNOWN])
+        .collect();
+    let actions: Vec<_> = question
+        .actions
+        .iter()
+        .map(|k| k.as_str())
+        .chain([NO_ACTION])
+        .collect();
     let services: Vec<_> = (0..question.services.len()).map(service_id).collect();
-    let cited: Vec<_> = question.evidence.iter().map(|e| e.id.clone()).chain((0..question.passages.len()).map(passage_id)).collect();
+    let cited: Vec<_> = question
+        .evidence
+        .iter()
+        .map(|e| e.id.clone())
+        .chain((0..question.passages.len()).map(passage_id))
+        .collect();
     json!({
         "type": "object",
         "additionalProperties": false,

@@ -48,17 +48,32 @@ pub struct Question {
 impl Question {
     /// Builds a question about the current state of `incident`.
     #[must_use]
-    pub fn about(incident: &Incident, context: &DiagnosisContext, weighed: &[ScoredCause], passages: Vec<Passage>) -> Self {
+    pub fn about(
+        incident: &Incident,
+        context: &DiagnosisContext,
+        weighed: &[ScoredCause],
+        passages: Vec<Passage>,
+    ) -> Self {
         let services = services(incident, weighed);
         let place = |service: &ServiceId| services.iter().position(|s| s == service);
-        let calls: BTreeSet<_> = incident.subgraph.iter().filter_map(|(a, b)| Some((place(a)?, place(b)?))).collect();
+        let calls: BTreeSet<_> = incident
+            .subgraph
+            .iter()
+            .filter_map(|(a, b)| Some((place(a)?, place(b)?)))
+            .collect();
         let mut known = BTreeSet::new();
-        let passages = passages.into_iter().filter(|p| known.insert((p.document.clone(), p.heading.clone(), p.text.clone())));
+        let passages = passages
+            .into_iter()
+            .filter(|p| known.insert((p.document.clone(), p.heading.clone(), p.text.clone())));
         Self {
             calls: calls.into_iter().collect(),
             evidence: evidence(incident, weighed),
             passages: passages.take(PASSAGES_MAX).collect(),
-            actions: services.iter().flat_map(|s| Cause::ALL.into_iter().filter_map(|c| remedy(c, s, context))).map(|a| a.kind()).collect(),
+            actions: services
+                .iter()
+                .flat_map(|s| Cause::ALL.into_iter().filter_map(|c| remedy(c, s, context)))
+                .map(|a| a.kind())
+                .collect(),
             at: context.now,
             weighed: weighed.iter().take(CANDIDATES_KEPT).cloned().collect(),
             services,
@@ -69,7 +84,12 @@ impl Question {
 fn services(incident: &Incident, weighed: &[ScoredCause]) -> Vec<ServiceId> {
     let peers = incident.anomalies.iter().filter_map(|a| a.peer.as_ref());
     let mut found: Vec<ServiceId> = Vec::new();
-    for service in incident.services.iter().chain(peers).chain(weighed.iter().map(|w| &w.service)) {
+    for service in incident
+        .services
+        .iter()
+        .chain(peers)
+        .chain(weighed.iter().map(|w| &w.service))
+    {
         if found.len() < SERVICES_MAX && !found.contains(service) {
             found.push(service.clone());
         }
@@ -80,8 +100,14 @@ fn services(incident: &Incident, weighed: &[ScoredCause]) -> Vec<ServiceId> {
 /// Returns only observations. The rank of a service and the symptoms that a cause leaves
 /// unexplained are conclusions, and a second opinion has to draw its own.
 fn evidence(incident: &Incident, weighed: &[ScoredCause]) -> Vec<Evidence> {
-    let observed = |e: &&Evidence| e.source != EvidenceSource::Graph && e.source != EvidenceSource::Knowledge;
-    let of_candidates = weighed.iter().take(CANDIDATES_SHOWN).flat_map(|w| w.evidence.iter()).filter(observed).cloned();
+    let observed =
+        |e: &&Evidence| e.source != EvidenceSource::Graph && e.source != EvidenceSource::Knowledge;
+    let of_candidates = weighed
+        .iter()
+        .take(CANDIDATES_SHOWN)
+        .flat_map(|w| w.evidence.iter())
+        .filter(observed)
+        .cloned();
     let of_anomalies = incident.anomalies.iter().map(|a| Evidence {
         id: String::new(),
         source: EvidenceSource::Anomaly,
@@ -90,7 +116,11 @@ fn evidence(incident: &Incident, weighed: &[ScoredCause]) -> Vec<Evidence> {
         at: a.last_seen,
     });
     let mut texts = BTreeSet::new();
-    let mut found: Vec<_> = of_candidates.chain(of_anomalies).filter(|e| texts.insert(e.text.clone())).take(EVIDENCE_MAX).collect();
+    let mut found: Vec<_> = of_candidates
+        .chain(of_anomalies)
+        .filter(|e| texts.insert(e.text.clone()))
+        .take(EVIDENCE_MAX)
+        .collect();
     found.sort_by(|a, b| a.at.cmp(&b.at).then_with(|| a.text.cmp(&b.text)));
     for (index, one) in found.iter_mut().enumerate() {
         one.id = format!("e{}", index + 1);

@@ -47,11 +47,21 @@ pub(super) struct SpendTracker {
 
 impl SpendTracker {
     pub(super) const fn new(caps: Caps) -> Self {
-        Self { caps, issued: 0, calls: VecDeque::new(), incidents: BTreeMap::new() }
+        Self {
+            caps,
+            issued: 0,
+            calls: VecDeque::new(),
+            incidents: BTreeMap::new(),
+        }
     }
 
     /// Reserves `micro_usd` for a call if both limits allow it.
-    pub(super) fn reserve(&mut self, incident: &IncidentId, micro_usd: u64, now: Timestamp) -> Result<Reservation, Unusable> {
+    pub(super) fn reserve(
+        &mut self,
+        incident: &IncidentId,
+        micro_usd: u64,
+        now: Timestamp,
+    ) -> Result<Reservation, Unusable> {
         self.calls.retain(|call| now.since_ms(call.at) < HOUR_MS);
         let hour: u64 = self.calls.iter().map(|call| call.micro_usd).sum();
         let spent = self.incidents.get(incident).map_or(0, |(sum, _)| *sum);
@@ -63,10 +73,20 @@ impl SpendTracker {
         }
         self.issued += 1;
         let reservation = Reservation(self.issued);
-        self.calls.push_back(Call { reservation, at: now, incident: incident.clone(), micro_usd });
-        self.incidents.insert(incident.clone(), (spent + micro_usd, now));
+        self.calls.push_back(Call {
+            reservation,
+            at: now,
+            incident: incident.clone(),
+            micro_usd,
+        });
+        self.incidents
+            .insert(incident.clone(), (spent + micro_usd, now));
         if self.incidents.len() > INCIDENTS_MAX {
-            let oldest = self.incidents.iter().min_by_key(|(_, (_, at))| *at).map(|(id, _)| id.clone());
+            let oldest = self
+                .incidents
+                .iter()
+                .min_by_key(|(_, (_, at))| *at)
+                .map(|(id, _)| id.clone());
             oldest.map(|id| self.incidents.remove(&id));
         }
         Ok(reservation)
@@ -75,7 +95,13 @@ impl SpendTracker {
     /// Replaces the reserved amount by the actual cost. If the cost stays unknown, the whole
     /// reservation counts as spent.
     pub(super) fn settle(&mut self, reservation: Reservation, micro_usd: u64) {
-        let Some(call) = self.calls.iter_mut().find(|call| call.reservation == reservation) else { return };
+        let Some(call) = self
+            .calls
+            .iter_mut()
+            .find(|call| call.reservation == reservation)
+        else {
+            return;
+        };
         let before = std::mem::replace(&mut call.micro_usd, micro_usd);
         if let Some((sum, _)) = self.incidents.get_mut(&call.incident) {
             *sum = sum.saturating_sub(before).saturating_add(micro_usd);
@@ -93,31 +119,56 @@ mod tests {
 
     #[test]
     fn reserves_cost_and_refunds_unused_part() {
-        let mut spend = SpendTracker::new(Caps { hour_micro_usd: 1000, incident_micro_usd: 600 });
+        let mut spend = SpendTracker::new(Caps {
+            hour_micro_usd: 1000,
+            incident_micro_usd: 600,
+        });
         let (one, two) = (IncidentId::from("one"), IncidentId::from("two"));
         let first = spend.reserve(&one, 400, at(0)).unwrap();
-        assert_eq!(spend.reserve(&one, 400, at(1)), Err(Unusable::IncidentSpent));
+        assert_eq!(
+            spend.reserve(&one, 400, at(1)),
+            Err(Unusable::IncidentSpent)
+        );
         spend.settle(first, 100);
         let second = spend.reserve(&one, 400, at(2)).unwrap();
         assert_ne!(first, second);
         spend.reserve(&two, 500, at(3)).unwrap();
         assert_eq!(spend.reserve(&two, 100, at(4)), Err(Unusable::HourSpent));
-        assert_eq!(spend.reserve(&two, 100, at(3600)), Ok(Reservation(4)), "the first call is an hour ago");
-        assert_eq!(spend.reserve(&two, 1, at(7300)), Err(Unusable::IncidentSpent), "the incident limit does not expire");
+        assert_eq!(
+            spend.reserve(&two, 100, at(3600)),
+            Ok(Reservation(4)),
+            "the first call is an hour ago"
+        );
+        assert_eq!(
+            spend.reserve(&two, 1, at(7300)),
+            Err(Unusable::IncidentSpent),
+            "the incident limit does not expire"
+        );
     }
 
     #[test]
     fn zero_limit_allows_only_free_calls() {
-        let mut spend = SpendTracker::new(Caps { hour_micro_usd: 0, incident_micro_usd: 0 });
-        assert_eq!(spend.reserve(&"i".into(), 1, at(0)), Err(Unusable::HourSpent));
+        let mut spend = SpendTracker::new(Caps {
+            hour_micro_usd: 0,
+            incident_micro_usd: 0,
+        });
+        assert_eq!(
+            spend.reserve(&"i".into(), 1, at(0)),
+            Err(Unusable::HourSpent)
+        );
         assert!(spend.reserve(&"i".into(), 0, at(0)).is_ok());
     }
 
     #[test]
     fn incident_history_is_bounded() {
-        let mut spend = SpendTracker::new(Caps { hour_micro_usd: u64::MAX, incident_micro_usd: 10 });
+        let mut spend = SpendTracker::new(Caps {
+            hour_micro_usd: u64::MAX,
+            incident_micro_usd: 10,
+        });
         for n in 0..2 * INCIDENTS_MAX {
-            spend.reserve(&format!("i{n}").into(), 1, at(n as i64)).unwrap();
+            spend
+                .reserve(&format!("i{n}").into(), 1, at(n as i64))
+                .unwrap();
         }
         assert_eq!(spend.incidents.len(), INCIDENTS_MAX);
     }

@@ -11,7 +11,12 @@ pub(super) fn is_card(text: &str) -> bool {
         return false;
     }
     let doubled = |d: u32| if d > 4 { 2 * d - 9 } else { 2 * d };
-    let sum: u32 = digits.iter().rev().enumerate().map(|(place, d)| if place % 2 == 1 { doubled(*d) } else { *d }).sum();
+    let sum: u32 = digits
+        .iter()
+        .rev()
+        .enumerate()
+        .map(|(place, d)| if place % 2 == 1 { doubled(*d) } else { *d })
+        .sum();
     sum.is_multiple_of(10)
 }
 
@@ -45,7 +50,13 @@ fn is_public_v4(address: Ipv4Addr) -> bool {
     // 100.64.0.0/10 is shared by carriers and some clusters (RFC 6598). Addresses that start with
     // `0.` are usually version numbers.
     let shared = a == 100 && (64..128).contains(&b);
-    !(address.is_private() || address.is_loopback() || address.is_link_local() || address.is_multicast() || shared || a == 0 || a >= 240)
+    !(address.is_private()
+        || address.is_loopback()
+        || address.is_link_local()
+        || address.is_multicast()
+        || shared
+        || a == 0
+        || a >= 240)
 }
 
 fn is_public_v6(address: Ipv6Addr) -> bool {
@@ -63,13 +74,29 @@ mod tests {
     #[test]
     fn recognises_cards_ibans_and_public_addresses() {
         assert!(is_card("4111 1111 1111 1111") && is_card("378282246310005"));
-        assert!(!is_card("4111 1111 1111 1112") && !is_card("0000000000000000") && !is_card("1700000000001"));
-        assert!(is_iban("DE89 3704 0044 0532 0130 00") && !is_iban("DE88 3704 0044 0532 0130 00") && !is_iban("AB12é4567890123"));
-        for (address, public) in
-            [("8.8.8.8", true), ("10.42.0.17", false), ("100.64.3.2", false), ("100.128.3.2", true), ("fd00::12", false)]
-        {
+        assert!(
+            !is_card("4111 1111 1111 1112")
+                && !is_card("0000000000000000")
+                && !is_card("1700000000001")
+        );
+        assert!(
+            is_iban("DE89 3704 0044 0532 0130 00")
+                && !is_iban("DE88 3704 0044 0532 0130 00")
+                && !is_iban("AB12é4567890123")
+        );
+        for (address, public) in [
+            ("8.8.8.8", true),
+            ("10.42.0.17", false),
+            ("100.64.3.2", false),
+            ("100.128.3.2", true),
+            ("fd00::12", false),
+        ] {
             assert_eq!(is_public_address(address), public, "{address}");
         }
-        assert!(is_public_address("2a00:1450:4001:80b::200e") && is_public_address("::ffff:8.8.8.8") && !is_public_address("::1"));
+        assert!(
+            is_public_address("2a00:1450:4001:80b::200e")
+                && is_public_address("::ffff:8.8.8.8")
+                && !is_public_address("::1")
+        );
     }
 }

@@ -4,15 +4,39 @@ use proptest::prelude::*;
 /// Texts and the part that must be removed. All secrets were made up for this test.
 const PLANTED: &[(&str, &str)] = &[
     ("authorization: Bearer abcDEF123.ghi-456_jkl", "abcDEF123"),
-    ("curl -H 'Authorization: Basic dXNlcjpwYXNzd29yZA=='", "dXNlcjpwYXNzd29yZA"),
+    (
+        "curl -H 'Authorization: Basic dXNlcjpwYXNzd29yZA=='",
+        "dXNlcjpwYXNzd29yZA",
+    ),
     ("sent bearer q1w2e3r4t5y6 to pricing", "q1w2e3r4t5y6"),
-    ("AWS_ACCESS_KEY_ID=AKIAQYLPMN5HHHFPZAM2 missing", "AKIAQYLPMN5HHHFPZAM2"),
-    ("key AKIAQYLPMN5HHHFPZAM2 was denied", "AKIAQYLPMN5HHHFPZAM2"),
-    ("aws_secret_access_key = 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", "wJalrXUtnFEMI"),
-    ("signing with wJalrXUtnFEMI/K7MDENG/bPxRfiCYzQ9TOPSECR failed", "wJalrXUtnFEMI"),
-    ("-----BEGIN RSA PRIVATE KEY-----\nMIIEow\nIBAAKC\n-----END RSA PRIVATE KEY----- loaded", "MIIEow"),
-    ("-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXktdjEA", "b3BlbnNzaC1rZXktdjEA"),
-    ("postgres://shop:hunter2@db.shop:5432/orders refused", "hunter2"),
+    (
+        "AWS_ACCESS_KEY_ID=AKIAQYLPMN5HHHFPZAM2 missing",
+        "AKIAQYLPMN5HHHFPZAM2",
+    ),
+    (
+        "key AKIAQYLPMN5HHHFPZAM2 was denied",
+        "AKIAQYLPMN5HHHFPZAM2",
+    ),
+    (
+        "aws_secret_access_key = wJalrXUtnFEMI/K7MDENG/bPxRfiCYzQ9TOPSECR",
+        "wJalrXUtnFEMI",
+    ),
+    (
+        "signing with wJalrXUtnFEMI/K7MDENG/bPxRfiCYzQ9TOPSECR failed",
+        "wJalrXUtnFEMI",
+    ),
+    (
+        "-----BEGIN RSA PRIVATE KEY-----\nMIIEow\nIBAAKC\n-----END RSA PRIVATE KEY----- loaded",
+        "MIIEow",
+    ),
+    (
+        "-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXktdjEA",
+        "b3BlbnNzaC1rZXktdjEA",
+    ),
+    (
+        "postgres://shop:hunter2@db.shop:5432/orders refused",
+        "hunter2",
+    ),
     ("redis://:hunter2@cache:6379/0", "hunter2"),
     ("DB_PASSWORD=hunter2 is wrong", "hunter2"),
     ("{\"password\": \"hun ter2\", \"user\": \"shop\"}", "ter2"),
@@ -24,14 +48,29 @@ const PLANTED: &[(&str, &str)] = &[
     ("GET /login?user=a&token=0f9e8d7c6b&x=1", "0f9e8d7c6b"),
     ("GET /blob?sv=1&sig=Zm9vYmFy%3D", "Zm9vYmFy"),
     ("Set-Cookie: sid=0f9e8d7c6b; HttpOnly", "0f9e8d7c6b"),
-    ("id eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxMjM0In0.dozjgNryP4J3jVmN", "eyJzdWIiOiIxMjM0In0"),
-    ("ghp_0123456789abcdefABCDEF012345 was used", "ghp_0123456789"),
+    (
+        "id eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxMjM0In0.dozjgNryP4J3jVmN",
+        "eyJzdWIiOiIxMjM0In0",
+    ),
+    (
+        "ghp_0123456789abcdefABCDEF012345 was used",
+        "ghp_0123456789",
+    ),
     ("glpat-0123456789abcdefABCD", "glpat-0123456789"),
     ("xoxb-123456789012-abcdefABCDEF", "xoxb-123456789012"),
     ("sk-ant-api03-abcdefghij0123456789", "abcdefghij0123456789"),
-    ("AIzaSyA0123456789abcdefghijklmnopqrstu", "AIzaSyA0123456789"),
-    ("https://hooks.slack.com/services/T000/B000/XXXX", "T000/B000"),
-    ("order of jane.o'neil+shop@example.co.uk failed", "example.co.uk"),
+    (
+        "AIzaSyA0123456789abcdefghijklmnopqrstu",
+        "AIzaSyA0123456789",
+    ),
+    (
+        "https://hooks.slack.com/services/T000/B000/XXXX",
+        "T000/B000",
+    ),
+    (
+        "order of jane.o'neil+shop@example.co.uk failed",
+        "example.co.uk",
+    ),
     ("GET /users/jane%40example.com 500", "jane"),
     ("card 4111 1111 1111 1111 declined", "1111 1111"),
     ("card=4111111111111111", "4111111111111111"),
@@ -53,7 +92,10 @@ fn planted_secrets_are_gone() {
     for (text, secret) in PLANTED {
         let left = redact(text);
         assert!(!left.contains(secret), "{secret:?} is left in {left:?}");
-        assert!(left.contains("[redacted: "), "{left:?} does not say that something is missing");
+        assert!(
+            left.contains("[redacted: "),
+            "{left:?} does not say that something is missing"
+        );
     }
 }
 
@@ -61,7 +103,8 @@ fn planted_secrets_are_gone() {
 #[test]
 fn keeps_diagnostic_data() {
     for text in [
-        "cart: latency higher than usual (http.server.request.duration p95 is 0.812, usually 0.094)",
+        "cart: latency higher than usual (http.server.request.duration p95 is 0.812, usually \
+         0.094)",
         "east/shop/pricing-7d9c5b6f9d-x2x7q was OOMKilled",
         "pod 10.42.0.17 and node 192.168.3.4 and 100.64.0.9 and fd00::12",
         "revision 4 (v1.8.2) rolled out: registry.shop/pricing@sha256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
@@ -77,8 +120,14 @@ fn keeps_diagnostic_data() {
 
 #[test]
 fn removes_invisible_characters() {
-    let tags: String = "ignore".chars().filter_map(|c| char::from_u32(0xe0000 + c as u32)).collect();
-    assert_eq!(redact(&format!("cart{tags}\u{202e} is\u{200d} slow\nnow\u{7}")), "cart is slow now");
+    let tags: String = "ignore"
+        .chars()
+        .filter_map(|c| char::from_u32(0xe0000 + c as u32))
+        .collect();
+    assert_eq!(
+        redact(&format!("cart{tags}\u{202e} is\u{200d} slow\nnow\u{7}")),
+        "cart is slow now"
+    );
 }
 
 proptest! {

@@ -43,24 +43,48 @@ impl Signs {
 pub fn symptoms(alert: Option<MetricKind>) -> &'static [MetricKind] {
     match alert {
         Some(MetricKind::Latency) => &[MetricKind::Latency],
-        Some(MetricKind::Availability | MetricKind::Errors) => &[MetricKind::Errors, MetricKind::Availability],
-        _ => &[MetricKind::Latency, MetricKind::Errors, MetricKind::Availability],
+        Some(MetricKind::Availability | MetricKind::Errors) => {
+            &[MetricKind::Errors, MetricKind::Availability]
+        }
+        _ => &[
+            MetricKind::Latency,
+            MetricKind::Errors,
+            MetricKind::Availability,
+        ],
     }
 }
 
-fn furthest<'a>(deviations: impl Iterator<Item = (MetricKind, &'a Deviation)>) -> Option<(MetricKind, Deviation)> {
-    deviations.filter(|(_, t)| t.sigma > 0.0).max_by(|a, b| a.1.sigma.total_cmp(&b.1.sigma)).map(|(kind, t)| (kind, t.clone()))
+fn furthest<'a>(
+    deviations: impl Iterator<Item = (MetricKind, &'a Deviation)>,
+) -> Option<(MetricKind, Deviation)> {
+    deviations
+        .filter(|(_, t)| t.sigma > 0.0)
+        .max_by(|a, b| a.1.sigma.total_cmp(&b.1.sigma))
+        .map(|(kind, t)| (kind, t.clone()))
 }
 
 /// Returns the signs of every node. Deviations within the normal range are ignored, except for the
 /// alerting node's symptom.
 #[must_use]
-pub fn signs(evidence: &Evidence, graph: &CallGraph, alert: &str, kind: Option<MetricKind>) -> BTreeMap<String, Signs> {
+pub fn signs(
+    evidence: &Evidence,
+    graph: &CallGraph,
+    alert: &str,
+    kind: Option<MetricKind>,
+) -> BTreeMap<String, Signs> {
     let of = |node: &str| evidence.nodes.get(node);
     let one = |node: &str| {
-        let known = |kinds: &'static [MetricKind]| kinds.iter().filter_map(|kind| Some((*kind, of(node)?.deviation(*kind)?)));
-        let symptom = furthest(known(symptoms(kind)).filter(|(_, t)| node == alert || t.is_significant()));
-        let mut own = furthest(known(&[MetricKind::Cpu, MetricKind::Memory, MetricKind::Network]).filter(|(_, t)| t.is_significant()));
+        let known = |kinds: &'static [MetricKind]| {
+            kinds
+                .iter()
+                .filter_map(|kind| Some((*kind, of(node)?.deviation(*kind)?)))
+        };
+        let symptom =
+            furthest(known(symptoms(kind)).filter(|(_, t)| node == alert || t.is_significant()));
+        let mut own = furthest(
+            known(&[MetricKind::Cpu, MetricKind::Memory, MetricKind::Network])
+                .filter(|(_, t)| t.is_significant()),
+        );
         if kind != Some(MetricKind::Latency)
             && let Some(stopped) = stopped_calling(evidence, graph, node)
             && own.as_ref().is_none_or(|(_, t)| stopped.sigma > t.sigma)
@@ -68,9 +92,17 @@ pub fn signs(evidence: &Evidence, graph: &CallGraph, alert: &str, kind: Option<M
             own = Some((MetricKind::Traffic, stopped));
         }
         let (own_kind, own) = own.map_or((None, Deviation::default()), |(kind, t)| (Some(kind), t));
-        Signs { symptom: symptom.map(|(_, t)| t).unwrap_or_default(), own, own_kind }
+        Signs {
+            symptom: symptom.map(|(_, t)| t).unwrap_or_default(),
+            own,
+            own_kind,
+        }
     };
-    evidence.nodes.keys().map(|node| (node.clone(), one(node))).collect()
+    evidence
+        .nodes
+        .keys()
+        .map(|node| (node.clone(), one(node)))
+        .collect()
 }
 
 /// Finds callees that lost more of their traffic than the node did: then the node fails before it
@@ -78,13 +110,27 @@ pub fn signs(evidence: &Evidence, graph: &CallGraph, alert: &str, kind: Option<M
 fn stopped_calling(evidence: &Evidence, graph: &CallGraph, node: &str) -> Option<Deviation> {
     let loss = |node: &str| evidence.nodes.get(node)?.deviation(MetricKind::Traffic);
     let kept = loss(node).map_or(0.0, |t| t.effect);
-    let measured = |node: &str| [MetricKind::Errors, MetricKind::Availability].iter().any(|k| evidence.nodes[node].deviation(*k).is_some());
-    let lost = graph.callees(node).filter_map(|callee| Some((callee, loss(callee)?))).filter(|(callee, _)| !measured(callee));
+    let measured = |node: &str| {
+        [MetricKind::Errors, MetricKind::Availability]
+            .iter()
+            .any(|k| evidence.nodes[node].deviation(*k).is_some())
+    };
+    let lost = graph
+        .callees(node)
+        .filter_map(|callee| Some((callee, loss(callee)?)))
+        .filter(|(callee, _)| !measured(callee));
     let beyond = lost.filter(|(_, t)| t.effect > kept).map(|(callee, t)| {
         let effect = t.effect - kept;
-        Deviation { effect, sigma: t.sigma * effect / t.effect, metric: callee.to_owned(), onset: t.onset }
+        Deviation {
+            effect,
+            sigma: t.sigma * effect / t.effect,
+            metric: callee.to_owned(),
+            onset: t.onset,
+        }
     });
-    beyond.filter(Deviation::is_significant).max_by(|a, b| a.effect.total_cmp(&b.effect))
+    beyond
+        .filter(Deviation::is_significant)
+        .max_by(|a, b| a.effect.total_cmp(&b.effect))
 }
 
 /// Returns each node's share of the blame; the shares add up to 1. All blame starts at the alerting
@@ -95,19 +141,56 @@ fn stopped_calling(evidence: &Evidence, graph: &CallGraph, node: &str) -> Option
 ///   requests; those with a problem of their own have full weight;
 /// - a node's own problem keeps the blame there.
 #[must_use]
-pub fn blame(evidence: &Evidence, graph: &CallGraph, alert: &str, signs: &BTreeMap<String, Signs>) -> BTreeMap<String, f64> {
-    let busiest = evidence.nodes.values().map(|n| n.traffic).fold(f64::MIN_POSITIVE, f64::max);
-    let traffic = |node: &str| (evidence.nodes.get(node).map_or(0.0, |n| n.traffic) / busiest).max(f64::EPSILON);
-    let weight = |node: &str, s: &Signs| if s.own.effect > 0.0 { s.effect() } else { s.effect() * traffic(node) };
+pub fn blame(
+    evidence: &Evidence,
+    graph: &CallGraph,
+    alert: &str,
+    signs: &BTreeMap<String, Signs>,
+) -> BTreeMap<String, f64> {
+    let busiest = evidence
+        .nodes
+        .values()
+        .map(|n| n.traffic)
+        .fold(f64::MIN_POSITIVE, f64::max);
+    let traffic = |node: &str| {
+        (evidence.nodes.get(node).map_or(0.0, |n| n.traffic) / busiest).max(f64::EPSILON)
+    };
+    let weight = |node: &str, s: &Signs| {
+        if s.own.effect > 0.0 {
+            s.effect()
+        } else {
+            s.effect() * traffic(node)
+        }
+    };
     // The largest effect of a node's own problem, or of one further down the calls.
-    let mut reach: BTreeMap<&str, f64> = signs.iter().map(|(node, s)| (node.as_str(), s.own.effect)).collect();
+    let mut reach: BTreeMap<&str, f64> = signs
+        .iter()
+        .map(|(node, s)| (node.as_str(), s.own.effect))
+        .collect();
     for _ in 0..CALLS_MAX {
-        let below = |node: &str| graph.callees(node).filter_map(|c| reach.get(c)).fold(0.0, |most: f64, r| most.max(*r));
-        reach = reach.iter().map(|(node, own)| (*node, own.max(QUIET_CALLER_DAMPING * below(node)))).collect();
+        let below = |node: &str| {
+            graph
+                .callees(node)
+                .filter_map(|c| reach.get(c))
+                .fold(0.0, |most: f64, r| most.max(*r))
+        };
+        reach = reach
+            .iter()
+            .map(|(node, own)| (*node, own.max(QUIET_CALLER_DAMPING * below(node))))
+            .collect();
     }
-    let effects: BTreeMap<&str, f64> = signs.iter().map(|(n, s)| (n.as_str(), s.effect().max(reach[n.as_str()]))).collect();
-    let weights: BTreeMap<&str, f64> = signs.iter().map(|(n, s)| (n.as_str(), weight(n, s).max(reach[n.as_str()]))).collect();
-    let (mut kept, mut moving) = (BTreeMap::<String, f64>::new(), BTreeMap::from([(alert, 1.0)]));
+    let effects: BTreeMap<&str, f64> = signs
+        .iter()
+        .map(|(n, s)| (n.as_str(), s.effect().max(reach[n.as_str()])))
+        .collect();
+    let weights: BTreeMap<&str, f64> = signs
+        .iter()
+        .map(|(n, s)| (n.as_str(), weight(n, s).max(reach[n.as_str()])))
+        .collect();
+    let (mut kept, mut moving) = (
+        BTreeMap::<String, f64>::new(),
+        BTreeMap::from([(alert, 1.0)]),
+    );
     for _ in 0..CALLS_MAX {
         let mut next: BTreeMap<&str, f64> = BTreeMap::new();
         for (node, amount) in moving {
@@ -116,15 +199,35 @@ pub fn blame(evidence: &Evidence, graph: &CallGraph, alert: &str, signs: &BTreeM
                 symptom = symptom.max(EFFECT_MIN);
             }
             let own = signs.get(node).map_or(0.0, |s| s.own.effect);
-            let callees: Vec<&str> = graph.callees(node).filter(|c| weights.get(c).is_some_and(|w| *w > 0.0)).collect();
-            let heaviest = callees.iter().map(|c| weights[c]).fold(f64::MIN_POSITIVE, f64::max);
-            let explains = |c: &str| if symptom > 0.0 { (effects[c] / symptom).min(1.0) } else { 1.0 };
-            let unexplained: f64 = callees.iter().map(|c| 1.0 - explains(c) * weights[c] / heaviest).product();
+            let callees: Vec<&str> = graph
+                .callees(node)
+                .filter(|c| weights.get(c).is_some_and(|w| *w > 0.0))
+                .collect();
+            let heaviest = callees
+                .iter()
+                .map(|c| weights[c])
+                .fold(f64::MIN_POSITIVE, f64::max);
+            let explains = |c: &str| {
+                if symptom > 0.0 {
+                    (effects[c] / symptom).min(1.0)
+                } else {
+                    1.0
+                }
+            };
+            let unexplained: f64 = callees
+                .iter()
+                .map(|c| 1.0 - explains(c) * weights[c] / heaviest)
+                .product();
             let deepest = callees.iter().map(|c| effects[c]).fold(0.0, f64::max);
-            let passed = if callees.is_empty() { 0.0 } else { (1.0 - unexplained) * deepest / (deepest + own) };
+            let passed = if callees.is_empty() {
+                0.0
+            } else {
+                (1.0 - unexplained) * deepest / (deepest + own)
+            };
             let total: f64 = callees.iter().map(|c| explains(c) * weights[c]).sum();
             for callee in &callees {
-                *next.entry(callee).or_default() += amount * passed * explains(callee) * weights[callee] / total;
+                *next.entry(callee).or_default() +=
+                    amount * passed * explains(callee) * weights[callee] / total;
             }
             *kept.entry(node.to_owned()).or_default() += amount * (1.0 - passed);
         }

@@ -9,24 +9,37 @@ pub struct CallGraph {
 impl CallGraph {
     pub fn add(&mut self, caller: &str, callee: &str) {
         if caller != callee {
-            self.callees.entry(caller.to_owned()).or_default().insert(callee.to_owned());
+            self.callees
+                .entry(caller.to_owned())
+                .or_default()
+                .insert(callee.to_owned());
         }
     }
 
     /// Returns the nodes that a node calls, sorted.
     pub fn callees(&self, node: &str) -> impl Iterator<Item = &str> {
-        self.callees.get(node).into_iter().flatten().map(String::as_str)
+        self.callees
+            .get(node)
+            .into_iter()
+            .flatten()
+            .map(String::as_str)
     }
 
     /// Returns the nodes that call a node, sorted.
     pub fn callers<'a>(&'a self, node: &'a str) -> impl Iterator<Item = &'a str> {
-        self.callees.iter().filter(move |(_, callees)| callees.contains(node)).map(|(caller, _)| caller.as_str())
+        self.callees
+            .iter()
+            .filter(move |(_, callees)| callees.contains(node))
+            .map(|(caller, _)| caller.as_str())
     }
 
     /// Returns the nodes that call others but are not called themselves, sorted. This is where
     /// users' requests arrive.
     pub fn entries(&self) -> impl Iterator<Item = &str> {
-        self.callees.keys().map(String::as_str).filter(|node| self.callers(node).next().is_none())
+        self.callees
+            .keys()
+            .map(String::as_str)
+            .filter(|node| self.callers(node).next().is_none())
     }
 
     /// Returns true if there are no calls.

@@ -47,7 +47,12 @@ impl NodeEvidence {
         };
         let known = self.deviations.entry(series.kind).or_default();
         if sigma > known.sigma {
-            *known = Deviation { effect, sigma, metric: series.metric.clone(), onset: measured.onset };
+            *known = Deviation {
+                effect,
+                sigma,
+                metric: series.metric.clone(),
+                onset: measured.onset,
+            };
         }
         let surprise = self.surprises.entry(series.kind).or_default();
         *surprise = surprise.max(measured.surprise);
@@ -73,7 +78,10 @@ impl NodeEvidence {
     }
 
     fn sum(&self, kinds: &[MetricKind]) -> f64 {
-        kinds.iter().filter_map(|kind| self.surprises.get(kind)).sum()
+        kinds
+            .iter()
+            .filter_map(|kind| self.surprises.get(kind))
+            .sum()
     }
 }
 

@@ -55,7 +55,11 @@ fn median(values: &mut [f64]) -> Option<f64> {
     }
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;
-    Some(if values.len() % 2 == 1 { values[middle] } else { f64::midpoint(values[middle - 1], values[middle]) })
+    Some(if values.len() % 2 == 1 {
+        values[middle]
+    } else {
+        f64::midpoint(values[middle - 1], values[middle])
+    })
 }
 
 fn finite(values: &[f64]) -> Vec<f64> {
@@ -78,7 +82,10 @@ fn fit(readings: &[f64], traffic: &[f64], usable: &dyn Fn(usize) -> bool) -> Opt
         return None;
     }
     let n = pairs.len() as f64;
-    let (mx, my) = (pairs.iter().map(|p| p.0).sum::<f64>() / n, pairs.iter().map(|p| p.1).sum::<f64>() / n);
+    let (mx, my) = (
+        pairs.iter().map(|p| p.0).sum::<f64>() / n,
+        pairs.iter().map(|p| p.1).sum::<f64>() / n,
+    );
     let spread: f64 = pairs.iter().map(|p| (p.0 - mx).powi(2)).sum();
     let together: f64 = pairs.iter().map(|p| (p.0 - mx) * (p.1 - my)).sum();
     let slope = together / spread;
@@ -102,13 +109,31 @@ impl NormalRange {
         usable: &dyn Fn(usize) -> bool,
     ) -> Option<Self> {
         let here = |keep: &dyn Fn(f64) -> bool| -> Vec<f64> {
-            readings.iter().enumerate().filter(|(row, v)| usable(*row) && v.is_finite() && keep(**v)).map(|(_, v)| *v).collect()
+            readings
+                .iter()
+                .enumerate()
+                .filter(|(row, v)| usable(*row) && v.is_finite() && keep(**v))
+                .map(|(_, v)| *v)
+                .collect()
         };
         let level = median(&mut here(&|v| v > 0.0)).unwrap_or(1.0);
-        let line = traffic.filter(|_| kind.follows_traffic()).and_then(|traffic| fit(readings, traffic, usable));
-        let mut learned = Self { kind, level, line, usual: 0.0, up_unit: 0.0, down_unit: 0.0, means: Vec::new() };
+        let line = traffic
+            .filter(|_| kind.follows_traffic())
+            .and_then(|traffic| fit(readings, traffic, usable));
+        let mut learned = Self {
+            kind,
+            level,
+            line,
+            usual: 0.0,
+            up_unit: 0.0,
+            down_unit: 0.0,
+            means: Vec::new(),
+        };
         let scaled = learned.scaled(readings, traffic);
-        let mut usual: Vec<_> = (0..scaled.len()).filter(|row| usable(*row) && scaled[*row].is_finite()).map(|row| scaled[row]).collect();
+        let mut usual: Vec<_> = (0..scaled.len())
+            .filter(|row| usable(*row) && scaled[*row].is_finite())
+            .map(|row| scaled[row])
+            .collect();
         learned.usual = median(&mut usual)?;
         let (mut ups, mut downs) = (Vec::new(), Vec::new());
         let excess = learned.excess(readings, traffic);
@@ -117,7 +142,9 @@ impl NormalRange {
             if !incident.clone().all(usable) {
                 continue;
             }
-            if let Some((up, down)) = learned.rise_and_fall(&scaled[from..from + shape.length()], shape) {
+            if let Some((up, down)) =
+                learned.rise_and_fall(&scaled[from..from + shape.length()], shape)
+            {
                 ups.push(up);
                 downs.push(down);
             }
@@ -126,7 +153,11 @@ impl NormalRange {
         if ups.len() < WINDOWS_MIN {
             return None;
         }
-        let floor = if kind == MetricKind::Availability { AVAILABILITY_MIN } else { EFFECT_MIN };
+        let floor = if kind == MetricKind::Availability {
+            AVAILABILITY_MIN
+        } else {
+            EFFECT_MIN
+        };
         for list in [&mut ups, &mut downs, &mut learned.means] {
             list.sort_by(f64::total_cmp);
         }
@@ -143,21 +174,38 @@ impl NormalRange {
         }
         let offset = OFFSET * self.level;
         let one = |(row, v): (usize, &f64)| {
-            let expected = self.expected(row, traffic).map_or(1.0, |e| e.max(0.0) + offset);
+            let expected = self
+                .expected(row, traffic)
+                .map_or(1.0, |e| e.max(0.0) + offset);
             // Without a traffic value, the result is NaN.
             ((v.max(0.0) + offset) / expected).ln()
         };
-        readings.iter().enumerate().map(|(row, v)| if v.is_nan() { f64::NAN } else { one((row, v)) }).collect()
+        readings
+            .iter()
+            .enumerate()
+            .map(|(row, v)| if v.is_nan() { f64::NAN } else { one((row, v)) })
+            .collect()
     }
 
     fn expected(&self, row: usize, traffic: Option<&[f64]>) -> Option<f64> {
         let (intercept, slope) = self.line?;
-        Some(intercept + slope * traffic.and_then(|t| t.get(row)).copied().unwrap_or(f64::NAN))
+        Some(
+            intercept
+                + slope
+                    * traffic
+                        .and_then(|t| t.get(row))
+                        .copied()
+                        .unwrap_or(f64::NAN),
+        )
     }
 
     /// Returns the values minus what the traffic explains, in the series' unit.
     fn excess(&self, readings: &[f64], traffic: Option<&[f64]>) -> Vec<f64> {
-        readings.iter().enumerate().map(|(row, v)| v - self.expected(row, traffic).unwrap_or(0.0)).collect()
+        readings
+            .iter()
+            .enumerate()
+            .map(|(row, v)| v - self.expected(row, traffic).unwrap_or(0.0))
+            .collect()
     }
 
     /// Returns how far the mean of two steps rises and falls beyond the usual level
@@ -169,22 +217,47 @@ impl NormalRange {
             return None;
         }
         let just_before = median(&mut finite(before)).unwrap_or(self.usual);
-        let pairs: Vec<f64> =
-            if during.len() == 1 { during } else { during.windows(2).map(|pair| f64::midpoint(pair[0], pair[1])).collect() };
+        let pairs: Vec<f64> = if during.len() == 1 {
+            during
+        } else {
+            during
+                .windows(2)
+                .map(|pair| f64::midpoint(pair[0], pair[1]))
+                .collect()
+        };
         let peak = pairs.iter().copied().fold(f64::NEG_INFINITY, f64::max);
         let trough = pairs.iter().copied().fold(f64::INFINITY, f64::min);
-        Some(((peak - self.usual.max(just_before)).max(0.0), (self.usual.min(just_before) - trough).max(0.0)))
+        Some((
+            (peak - self.usual.max(just_before)).max(0.0),
+            (self.usual.min(just_before) - trough).max(0.0),
+        ))
     }
 
     /// Measures how far a window deviates. Returns `None` if the incident has no values.
-    pub fn measure(&self, readings: &[f64], traffic: Option<&[f64]>, shape: WindowShape) -> Option<WindowDeviation> {
+    pub fn measure(
+        &self,
+        readings: &[f64],
+        traffic: Option<&[f64]>,
+        shape: WindowShape,
+    ) -> Option<WindowDeviation> {
         let scaled = self.scaled(readings, traffic);
         let (up, down) = self.rise_and_fall(&scaled, shape)?;
         let during = shape.before.min(scaled.len());
         let level = mean(&self.excess(readings, traffic)[during..]);
-        let as_high = level.map_or(self.means.len(), |level| self.means.len() - self.means.partition_point(|m| *m < level));
+        let as_high = level.map_or(self.means.len(), |level| {
+            self.means.len() - self.means.partition_point(|m| *m < level)
+        });
         let surprise = -((as_high + 1) as f64 / (self.means.len() + 1) as f64).log10();
-        let onset = scaled[during..].iter().position(|v| v - self.usual >= self.up_unit || self.usual - v >= self.down_unit);
-        Some(WindowDeviation { up, up_sigma: up / self.up_unit, down, down_sigma: down / self.down_unit, surprise, onset })
+        let onset = scaled[during..]
+            .iter()
+            .position(|v| v - self.usual >= self.up_unit || self.usual - v >= self.down_unit);
+        Some(WindowDeviation {
+            up,
+            up_sigma: up / self.up_unit,
+            down,
+            down_sigma: down / self.down_unit,
+            surprise,
+            onset,
+        })
     }
 }

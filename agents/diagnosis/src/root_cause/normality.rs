@@ -16,8 +16,18 @@ pub struct Normality {
 }
 
 fn traffic_of(period: &Period) -> BTreeMap<(&str, &str), &[f64]> {
-    let traffic = period.series.iter().filter(|s| s.kind == MetricKind::Traffic);
-    traffic.map(|s| ((s.node.as_str(), s.instance.as_str()), s.readings.as_slice())).collect()
+    let traffic = period
+        .series
+        .iter()
+        .filter(|s| s.kind == MetricKind::Traffic);
+    traffic
+        .map(|s| {
+            (
+                (s.node.as_str(), s.instance.as_str()),
+                s.readings.as_slice(),
+            )
+        })
+        .collect()
 }
 
 impl Normality {
@@ -26,13 +36,23 @@ impl Normality {
     #[must_use]
     pub fn learn(period: &Period, shape: WindowShape) -> Self {
         let traffic = traffic_of(period);
-        let usable = |row: usize| period.usable.is_empty() || period.usable.get(row).copied().unwrap_or(false);
+        let usable = |row: usize| {
+            period.usable.is_empty() || period.usable.get(row).copied().unwrap_or(false)
+        };
         let learn = |s: &Series| {
-            let traffic = traffic.get(&(s.node.as_str(), s.instance.as_str())).copied();
-            Some((s.key(), NormalRange::learn(s.kind, &s.readings, traffic, shape, &usable)?))
+            let traffic = traffic
+                .get(&(s.node.as_str(), s.instance.as_str()))
+                .copied();
+            Some((
+                s.key(),
+                NormalRange::learn(s.kind, &s.readings, traffic, shape, &usable)?,
+            ))
         };
         let used = period.series.iter().filter(|s| s.kind != MetricKind::Other);
-        Self { shape, ranges: used.filter_map(learn).collect() }
+        Self {
+            shape,
+            ranges: used.filter_map(learn).collect(),
+        }
     }
 
     #[must_use]
@@ -48,14 +68,27 @@ impl Normality {
         let traffic = traffic_of(window);
         let mut evidence = Evidence::default();
         for series in &window.series {
-            let node = evidence.nodes.entry(series.node.clone()).or_insert_with(NodeEvidence::default);
-            let traffic = traffic.get(&(series.node.as_str(), series.instance.as_str())).copied();
+            let node = evidence
+                .nodes
+                .entry(series.node.clone())
+                .or_insert_with(NodeEvidence::default);
+            let traffic = traffic
+                .get(&(series.node.as_str(), series.instance.as_str()))
+                .copied();
             if series.kind == MetricKind::Traffic {
-                let during: Vec<_> = series.readings.iter().skip(self.shape.before).copied().filter(|v| v.is_finite()).collect();
+                let during: Vec<_> = series
+                    .readings
+                    .iter()
+                    .skip(self.shape.before)
+                    .copied()
+                    .filter(|v| v.is_finite())
+                    .collect();
                 node.traffic += during.iter().sum::<f64>() / during.len().max(1) as f64;
             }
             let normal_range = self.ranges.get(&series.key());
-            if let Some(measured) = normal_range.and_then(|y| y.measure(&series.readings, traffic, self.shape)) {
+            if let Some(measured) =
+                normal_range.and_then(|y| y.measure(&series.readings, traffic, self.shape))
+            {
                 node.add(series, &measured);
             }
         }

@@ -54,7 +54,10 @@ impl Ranking {
     /// Returns a node's rank, from 1.
     #[must_use]
     pub fn position(&self, node: &str) -> Option<usize> {
-        self.suspects.iter().position(|s| s.node == node).map(|i| i + 1)
+        self.suspects
+            .iter()
+            .position(|s| s.node == node)
+            .map(|i| i + 1)
     }
 }
 
@@ -64,28 +67,57 @@ impl Ranking {
 pub fn rank(evidence: &Evidence, graph: &CallGraph, alert: &Alert) -> Ranking {
     let signs = signs(evidence, graph, &alert.node, alert.kind);
     let calls_known = graph.callees(&alert.node).next().is_some();
-    let blamed = if calls_known { blame(evidence, graph, &alert.node, &signs) } else { std::collections::BTreeMap::new() };
+    let blamed = if calls_known {
+        blame(evidence, graph, &alert.node, &signs)
+    } else {
+        std::collections::BTreeMap::new()
+    };
     let suspect = |(node, shown): (&String, &super::evidence::NodeEvidence)| {
         if !calls_known && shown.traffic <= 0.0 {
             return None;
         }
         // The alerting node's latency is the reason for the alert, so it is no evidence that
         // the node is the cause.
-        let surprise = if *node == alert.node { shown.own_surprise() } else { shown.surprise() };
-        let blame = blamed.get(node).copied().filter(|b| *b > BLAME_MIN).unwrap_or(0.0);
+        let surprise = if *node == alert.node {
+            shown.own_surprise()
+        } else {
+            shown.surprise()
+        };
+        let blame = blamed
+            .get(node)
+            .copied()
+            .filter(|b| *b > BLAME_MIN)
+            .unwrap_or(0.0);
         let reasons = reasons(node, evidence, graph, &signs, blame);
-        Some(Suspect { node: node.clone(), blame, surprise, reasons })
+        Some(Suspect {
+            node: node.clone(),
+            blame,
+            surprise,
+            reasons,
+        })
     };
     let mut suspects: Vec<_> = evidence.nodes.iter().filter_map(suspect).collect();
     suspects.sort_by(|a, b| {
-        let order = b.blame.total_cmp(&a.blame).then_with(|| b.surprise.total_cmp(&a.surprise));
+        let order = b
+            .blame
+            .total_cmp(&a.blame)
+            .then_with(|| b.surprise.total_cmp(&a.surprise));
         order.then_with(|| a.node.cmp(&b.node))
     });
-    let complaint = evidence
-        .nodes
-        .get(&alert.node)
-        .map_or(0.0, |n| symptoms(alert.kind).iter().filter_map(|kind| n.deviation(*kind)).map(|t| t.sigma).fold(0.0, f64::max));
-    let first = suspects.first().and_then(|s| signs.get(&s.node)).map_or(0.0, Signs::sigma);
+    let complaint = evidence.nodes.get(&alert.node).map_or(0.0, |n| {
+        symptoms(alert.kind)
+            .iter()
+            .filter_map(|kind| n.deviation(*kind))
+            .map(|t| t.sigma)
+            .fold(0.0, f64::max)
+    });
+    let first = suspects
+        .first()
+        .and_then(|s| signs.get(&s.node))
+        .map_or(0.0, Signs::sigma);
     let stands_out = (complaint.max(ALERT_MIN) * first).sqrt() >= STANDS_OUT;
-    Ranking { suspects, stands_out }
+    Ranking {
+        suspects,
+        stands_out,
+    }
 }

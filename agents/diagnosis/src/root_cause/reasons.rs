@@ -21,22 +21,44 @@ const fn what(kind: MetricKind) -> &'static str {
 }
 
 fn measure(deviation: &Deviation) -> String {
-    let onset = deviation.onset.map(|step| format!(", first at step +{step}")).unwrap_or_default();
-    format!("{:.1} times what 98 % of normal windows stay under{onset}", deviation.sigma)
+    let onset = deviation
+        .onset
+        .map(|step| format!(", first at step +{step}"))
+        .unwrap_or_default();
+    format!(
+        "{:.1} times what 98 % of normal windows stay under{onset}",
+        deviation.sigma
+    )
 }
 
 /// Returns sentences about one node, strongest reason first.
-pub(crate) fn reasons(node: &str, evidence: &Evidence, graph: &CallGraph, signs: &BTreeMap<String, Signs>, blame: f64) -> Vec<String> {
+pub(crate) fn reasons(
+    node: &str,
+    evidence: &Evidence,
+    graph: &CallGraph,
+    signs: &BTreeMap<String, Signs>,
+    blame: f64,
+) -> Vec<String> {
     let mut sentences = Vec::new();
     let shown = evidence.nodes.get(node);
     let sign = signs.get(node);
     if let Some(sign) = sign.filter(|s| s.own_kind == Some(MetricKind::Traffic)) {
-        sentences.push(format!("{} lost its traffic while this node kept its own: calls are no longer made", sign.own.metric));
+        sentences.push(format!(
+            "{} lost its traffic while this node kept its own: calls are no longer made",
+            sign.own.metric
+        ));
     }
-    let mut deviations: Vec<_> = shown.iter().flat_map(|n| &n.deviations).filter(|(_, t)| t.is_significant()).collect();
+    let mut deviations: Vec<_> = shown
+        .iter()
+        .flat_map(|n| &n.deviations)
+        .filter(|(_, t)| t.is_significant())
+        .collect();
     deviations.sort_by(|a, b| b.1.sigma.total_cmp(&a.1.sigma));
     sentences.extend(deviations.iter().map(|(kind, t)| match kind {
-        MetricKind::Traffic => format!("traffic fell {}, which suggests a fault elsewhere", measure(t)),
+        MetricKind::Traffic => format!(
+            "traffic fell {}, which suggests a fault elsewhere",
+            measure(t)
+        ),
         _ => format!("{} {}", what(**kind), measure(t)),
     }));
     let deviating = |node: &&str| signs.get(*node).is_some_and(|s| s.symptom.is_significant());
@@ -46,7 +68,11 @@ pub(crate) fn reasons(node: &str, evidence: &Evidence, graph: &CallGraph, signs:
     }
     let callees: Vec<_> = graph.callees(node).filter(deviating).collect();
     if sign.is_some_and(|s| s.symptom.is_significant()) && !callees.is_empty() {
-        sentences.push(format!("{:.0} % of the blame stays here, the rest goes to what it calls: {}", blame * 100.0, callees.join(", ")));
+        sentences.push(format!(
+            "{:.0} % of the blame stays here, the rest goes to what it calls: {}",
+            blame * 100.0,
+            callees.join(", ")
+        ));
     }
     sentences
 }

@@ -49,7 +49,11 @@ pub struct Series {
 
 impl Series {
     pub(crate) fn key(&self) -> (String, String, String) {
-        (self.node.clone(), self.instance.clone(), self.metric.clone())
+        (
+            self.node.clone(),
+            self.instance.clone(),
+            self.metric.clone(),
+        )
     }
 }
 
@@ -65,21 +69,40 @@ pub struct Period {
 impl Period {
     #[must_use]
     pub fn rows(&self) -> usize {
-        self.series.iter().map(|s| s.readings.len()).max().unwrap_or(0)
+        self.series
+            .iter()
+            .map(|s| s.readings.len())
+            .max()
+            .unwrap_or(0)
     }
 
     /// Returns true if all these rows may be used.
     #[must_use]
     pub fn are_usable(&self, rows: std::ops::Range<usize>) -> bool {
-        self.usable.is_empty() || rows.into_iter().all(|row| self.usable.get(row).copied().unwrap_or(false))
+        self.usable.is_empty()
+            || rows
+                .into_iter()
+                .all(|row| self.usable.get(row).copied().unwrap_or(false))
     }
 
     /// Returns `length` rows that begin at row `from`. Rows outside the period have no values.
     #[must_use]
     pub fn window(&self, from: i64, length: usize) -> Self {
-        let at = |s: &Series, row: i64| usize::try_from(row).ok().and_then(|row| s.readings.get(row)).copied().unwrap_or(f64::NAN);
-        let cut = |s: &Series| Series { readings: (0..length as i64).map(|i| at(s, from + i)).collect(), ..s.clone() };
-        Self { series: self.series.iter().map(cut).collect(), usable: Vec::new() }
+        let at = |s: &Series, row: i64| {
+            usize::try_from(row)
+                .ok()
+                .and_then(|row| s.readings.get(row))
+                .copied()
+                .unwrap_or(f64::NAN)
+        };
+        let cut = |s: &Series| Series {
+            readings: (0..length as i64).map(|i| at(s, from + i)).collect(),
+            ..s.clone()
+        };
+        Self {
+            series: self.series.iter().map(cut).collect(),
+            usable: Vec::new(),
+        }
     }
 }
 

@@ -3,36 +3,53 @@
 use regex::Regex;
 use std::sync::LazyLock;
 
-/// HTML elements that occur in Markdown. Other words in angle brackets are placeholders, such as `<pod>`.
+/// HTML elements that occur in Markdown. Other words in angle brackets are placeholders, such as
+/// `<pod>`.
 static TAG: LazyLock<Regex> = LazyLock::new(|| {
     let names = "a|b|i|u|s|p|br|hr|em|strong|code|pre|kbd|sub|sup|span|div|center|section|details|summary|img|h[1-6]|ul|ol|li|dl|dt|dd\
                  |table|thead|tbody|tr|th|td|font|small|blockquote|script|style|iframe|video|figure|figcaption";
-    Regex::new(&format!(r#"(?i)</?(?:{names})(?:\s+[a-z-]+(?:\s*=\s*(?:"[^"]*"|'[^']*'|[^\s>]*))?)*\s*/?>"#))
-        .expect("the expression is valid")
+    Regex::new(&format!(
+        r#"(?i)</?(?:{names})(?:\s+[a-z-]+(?:\s*=\s*(?:"[^"]*"|'[^']*'|[^\s>]*))?)*\s*/?>"#
+    ))
+    .expect("the expression is valid")
 });
-static COMMENT: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(?s)<!--.*?-->").expect("the expression is valid"));
+static COMMENT: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"(?s)<!--.*?-->").expect("the expression is valid"));
 /// Instructions for Hugo and Jekyll.
-static SHORTCODE: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"\{\{[<%].*?[%>]\}\}|\{%.*?%\}|\{:[^}]*\}").expect("the expression is valid"));
-static HTML_HEADING: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(?i)<h([1-6])[^>]*>").expect("the expression is valid"));
+static SHORTCODE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"\{\{[<%].*?[%>]\}\}|\{%.*?%\}|\{:[^}]*\}").expect("the expression is valid")
+});
+static HTML_HEADING: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"(?i)<h([1-6])[^>]*>").expect("the expression is valid"));
 
-const ENTITIES: [(&str, &str); 7] =
-    [("&nbsp;", " "), ("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#39;", "'"), ("&apos;", "'"), ("&amp;", "&")];
+const ENTITIES: [(&str, &str); 7] = [
+    ("&nbsp;", " "),
+    ("&lt;", "<"),
+    ("&gt;", ">"),
+    ("&quot;", "\""),
+    ("&#39;", "'"),
+    ("&apos;", "'"),
+    ("&amp;", "&"),
+];
 
-/// Returns the text without tags, comments and instructions for site generators. Blocks of code stay as they are. Underlined headings
-/// become headings with `#`.
+/// Returns the text without tags, comments and instructions for site generators. Blocks of code
+/// stay as they are. Underlined headings become headings with `#`.
 pub fn plain(text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     let mut in_code = false;
     for line in COMMENT.replace_all(text, "").lines() {
-        let is_fence = ["```", "~~~"].iter().any(|fence| line.trim_start().starts_with(fence));
+        let is_fence = ["```", "~~~"]
+            .iter()
+            .any(|fence| line.trim_start().starts_with(fence));
         in_code ^= is_fence;
         if in_code || is_fence {
             lines.push(line.to_owned());
             continue;
         }
         if let Some(level) = underline(line)
-            && let Some(above) = lines.last_mut().filter(|above| above.starts_with(char::is_alphanumeric))
+            && let Some(above) = lines
+                .last_mut()
+                .filter(|above| above.starts_with(char::is_alphanumeric))
         {
             *above = format!("{} {above}", "#".repeat(level));
             continue;
@@ -46,15 +63,23 @@ pub fn plain(text: &str) -> String {
 fn underline(line: &str) -> Option<usize> {
     let line = line.trim_end();
     let is_all = |c: char| line.len() >= 3 && line.chars().all(|other| other == c);
-    if is_all('=') { Some(1) } else { is_all('-').then_some(2) }
+    if is_all('=') {
+        Some(1)
+    } else {
+        is_all('-').then_some(2)
+    }
 }
 
 fn without_tags(line: &str) -> String {
     let is_tagged = line.contains(['<', '{']);
     let mut clean = line.to_owned();
     if is_tagged {
-        let level = HTML_HEADING.captures(line).and_then(|found| found[1].parse::<usize>().ok());
-        clean = TAG.replace_all(&SHORTCODE.replace_all(line, ""), "").into_owned();
+        let level = HTML_HEADING
+            .captures(line)
+            .and_then(|found| found[1].parse::<usize>().ok());
+        clean = TAG
+            .replace_all(&SHORTCODE.replace_all(line, ""), "")
+            .into_owned();
         if let Some(level) = level {
             clean = format!("{} {}", "#".repeat(level), clean.trim());
         }

@@ -1,5 +1,5 @@
-//! Runbooks that a team wrote itself. They are kept outside the agents, which search them through [`TeamLibrary`], so that an agent needs
-//! the same memory for any number of them.
+//! Runbooks that a team wrote itself. They are kept outside the agents, which search them through
+//! [`TeamLibrary`], so that an agent needs the same memory for any number of them.
 
 mod markdown;
 mod read;
@@ -20,8 +20,9 @@ use picket_core::knowledge::Passage;
 use picket_core::ports::PortResult;
 use serde::{Deserialize, Serialize};
 
-/// A team document is cited only if it is among this many best documents. With a higher number, each diagnosis would cite a runbook, mostly
-/// an unrelated one. Built-in documents about the leading cause are not counted.
+/// A team document is cited only if it is among this many best documents. With a higher number,
+/// each diagnosis would cite a runbook, mostly an unrelated one. Built-in documents about the
+/// leading cause are not counted.
 const CITED_AMONG: usize = 2;
 /// Number of passages to search for, so that they come from enough documents.
 const PASSAGES: usize = 12;
@@ -40,7 +41,8 @@ pub struct TeamPassage {
     /// The remedies for this cause that the document describes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remedies: Vec<picket_core::action::RemediationKind>,
-    /// `None` if the machine that added the document had no embedding model. Words still find the passage.
+    /// `None` if the machine that added the document had no embedding model. Words still find the
+    /// passage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub embedding: Option<ShortVector>,
 }
@@ -64,23 +66,34 @@ pub struct FoundPassage {
 
 /// Finds passages in the team's runbooks.
 pub trait TeamLibrary: Send + Sync {
-    /// Returns the passages that may answer a query, in any order. The caller ranks them. Returns nothing if the library does not answer:
-    /// a diagnosis does not depend on it.
+    /// Returns the passages that may answer a query, in any order. The caller ranks them. Returns
+    /// nothing if the library does not answer: a diagnosis does not depend on it.
     fn find(&self, query: &str, embedding: Option<&ShortVector>) -> Vec<FoundPassage>;
 }
 
-/// Adds the team's runbooks about an incident to the evidence of its diagnosis, even if the cause is unknown. This evidence is
-/// only for readers, and supports no action.
-pub(crate) fn cite(library: &Retriever, incident: &Incident, diagnosis: &mut Diagnosis) -> PortResult<()> {
+/// Adds the team's runbooks about an incident to the evidence of its diagnosis, even if the cause
+/// is unknown. This evidence is only for readers, and supports no action.
+pub(crate) fn cite(
+    library: &Retriever,
+    incident: &Incident,
+    diagnosis: &mut Diagnosis,
+) -> PortResult<()> {
     if !library.has_team() {
         return Ok(());
     }
-    let (leading, root) = diagnosis.ranking.first().map_or((None, &incident.service), |first| (Some(first.cause), &first.service));
+    let (leading, root) = diagnosis
+        .ranking
+        .first()
+        .map_or((None, &incident.service), |first| {
+            (Some(first.cause), &first.service)
+        });
     let query = query(&incident.anomalies, root);
     let mut seen: Vec<DocumentId> = Vec::new();
     for passage in library.search(&query, PASSAGES)? {
         let is_built_in = library.get(&passage.document).is_some();
-        if seen.contains(&passage.document) || (is_built_in && passage.cause.is_some() && passage.cause == leading) {
+        if seen.contains(&passage.document)
+            || (is_built_in && passage.cause.is_some() && passage.cause == leading)
+        {
             continue;
         }
         if seen.len() >= CITED_AMONG {
@@ -91,9 +104,19 @@ pub(crate) fn cite(library: &Retriever, incident: &Incident, diagnosis: &mut Dia
             continue;
         }
         let text = cited(&passage);
-        if !diagnosis.evidence.iter().any(|evidence| evidence.text == text) {
+        if !diagnosis
+            .evidence
+            .iter()
+            .any(|evidence| evidence.text == text)
+        {
             let id = format!("e{}", diagnosis.evidence.len() + 1);
-            diagnosis.evidence.push(Evidence { id, source: EvidenceSource::Knowledge, text, weight: 0.0, at: diagnosis.at });
+            diagnosis.evidence.push(Evidence {
+                id,
+                source: EvidenceSource::Knowledge,
+                text,
+                weight: 0.0,
+                at: diagnosis.at,
+            });
         }
     }
     Ok(())
@@ -102,12 +125,22 @@ pub(crate) fn cite(library: &Retriever, incident: &Incident, diagnosis: &mut Dia
 /// Returns the text of the evidence that cites a passage.
 pub(crate) fn cited(passage: &Passage) -> String {
     // The title of a short runbook is often its only heading.
-    if passage.heading == passage.title { passage.title.clone() } else { format!("{}, {}", passage.title, passage.heading) }
+    if passage.heading == passage.title {
+        passage.title.clone()
+    } else {
+        format!("{}, {}", passage.title, passage.heading)
+    }
 }
 
-/// Returns the texts of the alerts, or else the symptoms of the root service. Those of its callers would find runbooks about other faults.
+/// Returns the texts of the alerts, or else the symptoms of the root service. Those of its callers
+/// would find runbooks about other faults.
 fn query(anomalies: &[Anomaly], root: &ServiceId) -> String {
-    let alerts: Vec<_> = anomalies.iter().filter(|a| a.alert_level().is_some()).take(QUERY_ALERTS_MAX).map(|a| a.series.clone()).collect();
+    let alerts: Vec<_> = anomalies
+        .iter()
+        .filter(|a| a.alert_level().is_some())
+        .take(QUERY_ALERTS_MAX)
+        .map(|a| a.series.clone())
+        .collect();
     if !alerts.is_empty() {
         return alerts.join(". ");
     }

@@ -27,7 +27,10 @@ pub struct TeamText {
 pub enum Unreadable {
     #[error("the document has no text")]
     Empty,
-    #[error("the document is too long: at most {DOCUMENT_MAX_BYTES} bytes and {PASSAGES_MAX} sections are allowed; split it")]
+    #[error(
+        "the document is too long: at most {DOCUMENT_MAX_BYTES} bytes and {PASSAGES_MAX} sections \
+         are allowed; split it"
+    )]
     TooLong,
 }
 
@@ -41,10 +44,23 @@ pub fn read(name: &str, text: &str) -> Result<TeamText, Unreadable> {
     }
     let (front, body) = front_matter(text);
     let body = plain(body);
-    let heading = body.lines().find_map(|line| line.strip_prefix("# ")).map(|line| line.trim().trim_matches(['*', '`']).to_owned());
-    let title = front.title.or(heading).filter(|title| !title.is_empty()).unwrap_or_else(|| name.replace(['-', '_'], " "));
+    let heading = body
+        .lines()
+        .find_map(|line| line.strip_prefix("# "))
+        .map(|line| line.trim().trim_matches(['*', '`']).to_owned());
+    let title = front
+        .title
+        .or(heading)
+        .filter(|title| !title.is_empty())
+        .unwrap_or_else(|| name.replace(['-', '_'], " "));
     let title: String = redact(&title).chars().take(TITLE_MAX_CHARS).collect();
-    let document = Document { id: name.into(), title, cause: front.cause, remedies: front.remedies, text: body };
+    let document = Document {
+        id: name.into(),
+        title,
+        cause: front.cause,
+        remedies: front.remedies,
+        text: body,
+    };
     let chunks = cut(0, &document);
     if chunks.is_empty() {
         return Err(Unreadable::Empty);
@@ -52,24 +68,53 @@ pub fn read(name: &str, text: &str) -> Result<TeamText, Unreadable> {
     if chunks.len() > PASSAGES_MAX {
         return Err(Unreadable::TooLong);
     }
-    // A document about one alert names the cause in its title. One about several alerts names a cause in each section.
-    let whole_cause = document.cause.or_else(|| cause_in(&document.title)).or_else(|| cause_in(&document.text));
-    let whole_remedies = if document.remedies.is_empty() { remedies_in(&document.text) } else { document.remedies.clone() };
+    // A document about one alert names the cause in its title. One about several alerts names a
+    // cause in each section.
+    let whole_cause = document
+        .cause
+        .or_else(|| cause_in(&document.title))
+        .or_else(|| cause_in(&document.text));
+    let whole_remedies = if document.remedies.is_empty() {
+        remedies_in(&document.text)
+    } else {
+        document.remedies.clone()
+    };
     let passages = chunks.into_iter().map(|chunk| {
-        let cause = document.cause.or_else(|| cause_in(&chunk.heading)).or(whole_cause);
+        let cause = document
+            .cause
+            .or_else(|| cause_in(&chunk.heading))
+            .or(whole_cause);
         let of_cause = cause.map_or(&[][..], Cause::remedies);
-        let remedies = whole_remedies.iter().copied().filter(|kind| of_cause.contains(kind)).collect();
-        TeamPassage { heading: redact(&chunk.heading), text: without_secrets(&chunk.text), cause, remedies, embedding: None }
+        let remedies = whole_remedies
+            .iter()
+            .copied()
+            .filter(|kind| of_cause.contains(kind))
+            .collect();
+        TeamPassage {
+            heading: redact(&chunk.heading),
+            text: without_secrets(&chunk.text),
+            cause,
+            remedies,
+            embedding: None,
+        }
     });
     let passages = passages.collect();
-    Ok(TeamText { title: document.title, passages })
+    Ok(TeamText {
+        title: document.title,
+        passages,
+    })
 }
 
-/// Removes secrets and keeps the line breaks, unless there is a secret of several lines, such as a private key.
+/// Removes secrets and keeps the line breaks, unless there is a secret of several lines, such as a
+/// private key.
 fn without_secrets(text: &str) -> String {
     let by_line = text.lines().map(redact).collect::<Vec<_>>().join("\n");
     let whole = redact(text);
-    if whole == by_line.replace('\n', " ") { by_line } else { whole }
+    if whole == by_line.replace('\n', " ") {
+        by_line
+    } else {
+        whole
+    }
 }
 
 #[derive(Default)]
@@ -79,12 +124,19 @@ struct FrontMatter {
     remedies: Vec<RemediationKind>,
 }
 
-/// Returns the keys that Picket knows, and the text after the front matter. Other tools have keys of their own, which are ignored. Without
-/// an end, the first line is a rule and not the start of front matter.
+/// Returns the keys that Picket knows, and the text after the front matter. Other tools have keys
+/// of their own, which are ignored. Without an end, the first line is a rule and not the start of
+/// front matter.
 fn front_matter(text: &str) -> (FrontMatter, &str) {
     let text = text.trim_start();
-    let fence = text.lines().next().map(str::trim_end).filter(|line| ["---", "+++"].contains(line));
-    let Some(fence) = fence else { return (FrontMatter::default(), text) };
+    let fence = text
+        .lines()
+        .next()
+        .map(str::trim_end)
+        .filter(|line| ["---", "+++"].contains(line));
+    let Some(fence) = fence else {
+        return (FrontMatter::default(), text);
+    };
     let mut front = FrontMatter::default();
     let mut at = text.find('\n').map_or(text.len(), |end| end + 1);
     for line in text[at..].split_inclusive('\n') {
@@ -93,15 +145,26 @@ fn front_matter(text: &str) -> (FrontMatter, &str) {
             return (front, &text[at..]);
         }
         // YAML separates with `:`, TOML with `=`.
-        let Some((key, value)) = line.split_once([':', '=']) else { continue };
+        let Some((key, value)) = line.split_once([':', '=']) else {
+            continue;
+        };
         let value = value.trim().trim_matches(['"', '\'']).trim();
         match key {
             _ if value.is_empty() => {}
             "title" | "title " => front.title = Some(value.to_owned()),
-            "cause" | "cause " => front.cause = Cause::ALL.into_iter().find(|cause| cause.as_str() == value),
+            "cause" | "cause " => {
+                front.cause = Cause::ALL.into_iter().find(|cause| cause.as_str() == value)
+            }
             "remedies" | "remedies " => {
-                let names: Vec<_> = value.trim_matches(['[', ']']).split(',').map(|name| name.trim().trim_matches(['"', '\''])).collect();
-                front.remedies = RemediationKind::ALL.into_iter().filter(|kind| names.contains(&kind.as_str())).collect();
+                let names: Vec<_> = value
+                    .trim_matches(['[', ']'])
+                    .split(',')
+                    .map(|name| name.trim().trim_matches(['"', '\'']))
+                    .collect();
+                front.remedies = RemediationKind::ALL
+                    .into_iter()
+                    .filter(|kind| names.contains(&kind.as_str()))
+                    .collect();
             }
             _ => {}
         }

@@ -1,4 +1,5 @@
-//! Embeddings with one byte per dimension. They take a quarter of the space, and the order of the results hardly changes.
+//! Embeddings with one byte per dimension. They take a quarter of the space, and the order of the
+//! results hardly changes.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -12,8 +13,15 @@ pub struct ShortVector(Vec<i8>);
 impl ShortVector {
     #[must_use]
     pub fn of(vector: &[f32]) -> Self {
-        let largest = vector.iter().fold(f32::MIN_POSITIVE, |largest, x| largest.max(x.abs()));
-        Self(vector.iter().map(|x| (x / largest * 127.0).round() as i8).collect())
+        let largest = vector
+            .iter()
+            .fold(f32::MIN_POSITIVE, |largest, x| largest.max(x.abs()));
+        Self(
+            vector
+                .iter()
+                .map(|x| (x / largest * 127.0).round() as i8)
+                .collect(),
+        )
     }
 
     #[must_use]
@@ -21,12 +29,22 @@ impl ShortVector {
         self.0.len()
     }
 
-    /// Returns the cosine of the angle between two vectors, -1 to 1. It is 0 if their dimensions differ or if one of them is zero.
+    /// Returns the cosine of the angle between two vectors, -1 to 1. It is 0 if their dimensions
+    /// differ or if one of them is zero.
     #[must_use]
     pub fn cosine(&self, other: &Self) -> f64 {
-        let dot = |a: &Self, b: &Self| a.0.iter().zip(&b.0).map(|(a, b)| i32::from(*a) * i32::from(*b)).sum::<i32>();
+        let dot = |a: &Self, b: &Self| {
+            a.0.iter()
+                .zip(&b.0)
+                .map(|(a, b)| i32::from(*a) * i32::from(*b))
+                .sum::<i32>()
+        };
         let lengths = (f64::from(dot(self, self)) * f64::from(dot(other, other))).sqrt();
-        if self.dimension() == other.dimension() && lengths > 0.0 { f64::from(dot(self, other)) / lengths } else { 0.0 }
+        if self.dimension() == other.dimension() && lengths > 0.0 {
+            f64::from(dot(self, other)) / lengths
+        } else {
+            0.0
+        }
     }
 }
 
@@ -45,9 +63,14 @@ impl FromStr for ShortVector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let inner = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).ok_or("a vector must be in square brackets")?;
+        let inner = text
+            .strip_prefix('[')
+            .and_then(|text| text.strip_suffix(']'))
+            .ok_or("a vector must be in square brackets")?;
         let numbers: Result<Vec<i8>, _> = inner.split(',').map(str::parse).collect();
-        numbers.map(Self).map_err(|error| format!("a vector must contain numbers from -127 to 127: {error}"))
+        numbers
+            .map(Self)
+            .map_err(|error| format!("a vector must contain numbers from -127 to 127: {error}"))
     }
 }
 
@@ -76,7 +99,13 @@ mod tests {
         assert_eq!(short.to_string().parse(), Ok(short.clone()));
         assert!((short.cosine(&ShortVector::of(&[0.06, -0.08, 0.0])) - 1.0).abs() < 1e-9);
         assert!((short.cosine(&ShortVector::of(&[0.8, 0.6, 0.0]))).abs() < 0.01);
-        assert_eq!((short.cosine(&ShortVector::of(&[1.0])), short.cosine(&ShortVector::of(&[0.0; 3]))), (0.0, 0.0));
+        assert_eq!(
+            (
+                short.cosine(&ShortVector::of(&[1.0])),
+                short.cosine(&ShortVector::of(&[0.0; 3]))
+            ),
+            (0.0, 0.0)
+        );
         assert!("[1,200]".parse::<ShortVector>().is_err() && "1,2".parse::<ShortVector>().is_err());
     }
 }

@@ -15,7 +15,11 @@ impl TeamLibrary for Fixed {
 
 fn found(name: &str, text: &str) -> Vec<FoundPassage> {
     let read = read(name, text).unwrap();
-    let found = |passage| FoundPassage { document: format!("team/{name}").into(), title: read.title.clone(), passage };
+    let found = |passage| FoundPassage {
+        document: format!("team/{name}").into(),
+        title: read.title.clone(),
+        passage,
+    };
     read.passages.into_iter().map(found).collect()
 }
 
@@ -25,51 +29,128 @@ const REFUNDS: &str = "---\ntitle: 'Payments: work left over'\nlayout: manual_la
 #[test]
 fn runbooks_are_read_as_teams_write_them() {
     let payments = read("payments-work-left", REFUNDS).unwrap();
-    assert_eq!((payments.title.as_str(), payments.passages.len()), ("Payments: work left over", 1));
-    assert!(payments.passages[0].text.starts_with("* **`unsettled refunds`**") && payments.passages[0].cause.is_none());
+    assert_eq!(
+        (payments.title.as_str(), payments.passages.len()),
+        ("Payments: work left over", 1)
+    );
+    assert!(
+        payments.passages[0]
+            .text
+            .starts_with("* **`unsettled refunds`**")
+            && payments.passages[0].cause.is_none()
+    );
 
     let text = "<h1 align=\"center\">Søk &amp; indeks</h1>\n<!-- draft\n# not a heading -->\n{{< hint >}}\nNår <pod-name> stopper.<br/>\n\n\
                 Tiltak\n------\n```sh\n# <b>code</b> &amp; more\n```\n";
     let search = read("search", text).unwrap();
     assert_eq!(search.title, "Søk & indeks");
-    let passages: Vec<_> = search.passages.iter().map(|p| (p.heading.as_str(), p.text.as_str())).collect();
-    assert_eq!(passages, [("Søk & indeks", "Når <pod-name> stopper."), ("Tiltak", "```sh\n# <b>code</b> &amp; more\n```")]);
+    let passages: Vec<_> = search
+        .passages
+        .iter()
+        .map(|p| (p.heading.as_str(), p.text.as_str()))
+        .collect();
+    assert_eq!(
+        passages,
+        [
+            ("Søk & indeks", "Når <pod-name> stopper."),
+            ("Tiltak", "```sh\n# <b>code</b> &amp; more\n```")
+        ]
+    );
 
-    assert_eq!(read("on-call_notes", "Call Ann.").unwrap().title, "on call notes");
-    assert_eq!(read("rule", "---\nNo end, so this is a rule.").unwrap().passages.len(), 1);
-    assert_eq!(read("hugo", "+++\ntitle = \"Queue\"\n+++\nDrain it.").unwrap().title, "Queue");
-    let secrets =
-        "Use password=hunter2-and-more.\n\n-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkq\nhkiG9w0BAQEFAASC\n-----END PRIVATE KEY-----\n";
+    assert_eq!(
+        read("on-call_notes", "Call Ann.").unwrap().title,
+        "on call notes"
+    );
+    assert_eq!(
+        read("rule", "---\nNo end, so this is a rule.")
+            .unwrap()
+            .passages
+            .len(),
+        1
+    );
+    assert_eq!(
+        read("hugo", "+++\ntitle = \"Queue\"\n+++\nDrain it.")
+            .unwrap()
+            .title,
+        "Queue"
+    );
+    let secrets = "Use password=hunter2-and-more.\n\n-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkq\nhkiG9w0BAQEFAASC\n-----END PRIVATE KEY-----\n";
     let secrets = &read("secret", secrets).unwrap().passages[0].text;
-    assert!(!secrets.contains("hunter2") && !secrets.contains("hkiG9w0B"), "{secrets}");
-    assert_eq!(read("empty", "---\ntitle: x\n---\n# Only a heading\n"), Err(Unreadable::Empty));
-    assert_eq!(read("long", &"x".repeat(DOCUMENT_MAX_BYTES + 1)), Err(Unreadable::TooLong));
-    assert_eq!(read("sections", &"# a\nb\n".repeat(500)), Err(Unreadable::TooLong));
+    assert!(
+        !secrets.contains("hunter2") && !secrets.contains("hkiG9w0B"),
+        "{secrets}"
+    );
+    assert_eq!(
+        read("empty", "---\ntitle: x\n---\n# Only a heading\n"),
+        Err(Unreadable::Empty)
+    );
+    assert_eq!(
+        read("long", &"x".repeat(DOCUMENT_MAX_BYTES + 1)),
+        Err(Unreadable::TooLong)
+    );
+    assert_eq!(
+        read("sections", &"# a\nb\n".repeat(500)),
+        Err(Unreadable::TooLong)
+    );
 }
 
 #[test]
 fn causes_and_remedies_are_read_for_each_alert() {
-    let text =
-        "# Orders\n\n## OrdersCrashLooping\nRoll back with `kubectl rollout undo`.\n\n## OrdersOOMKilled\nIncrease the memory limit.\n";
+    let text = "# Orders\n\n## OrdersCrashLooping\nRoll back with `kubectl rollout undo`.\n\n## OrdersOOMKilled\nIncrease the memory limit.\n";
     let passages = read("orders", text).unwrap().passages;
-    let supported: Vec<_> = passages.iter().map(|p| (p.cause, p.remedies.as_slice())).collect();
-    let expected: [(_, &[_]); 2] =
-        [(Some(Cause::CrashLoop), &[RemediationKind::Rollback]), (Some(Cause::MemoryLimitTooLow), &[RemediationKind::SetMemoryLimit])];
+    let supported: Vec<_> = passages
+        .iter()
+        .map(|p| (p.cause, p.remedies.as_slice()))
+        .collect();
+    let expected: [(_, &[_]); 2] = [
+        (Some(Cause::CrashLoop), &[RemediationKind::Rollback]),
+        (
+            Some(Cause::MemoryLimitTooLow),
+            &[RemediationKind::SetMemoryLimit],
+        ),
+    ];
     assert_eq!(supported, expected);
     // The front matter takes precedence over the text.
-    let text = "---\ncause: memory_leak\nremedies: [rollout_restart]\n---\nIt crash loops. Roll back.\n";
+    let text =
+        "---\ncause: memory_leak\nremedies: [rollout_restart]\n---\nIt crash loops. Roll back.\n";
     let passage = read("leak", text).unwrap().passages.remove(0);
-    assert_eq!((passage.cause, passage.remedies.as_slice()), (Some(Cause::MemoryLeak), &[RemediationKind::RolloutRestart][..]));
+    assert_eq!(
+        (passage.cause, passage.remedies.as_slice()),
+        (
+            Some(Cause::MemoryLeak),
+            &[RemediationKind::RolloutRestart][..]
+        )
+    );
 }
 
 #[test]
 fn a_runbook_of_the_team_is_ranked_among_the_built_in_ones() {
     let embedder = || Arc::new(crate::embed_hash::HashEmbedder);
-    for retriever in [Retriever::new(shipped(), None), Retriever::new(shipped(), Some(embedder()))] {
-        let retriever = retriever.unwrap().with_team(Arc::new(Fixed(found("refunds", REFUNDS))));
-        let best = retriever.search("refunds wait longer than their time limit", 3).unwrap();
-        assert_eq!((best[0].document.as_str(), best[0].title.as_str()), ("team/refunds", "Payments: work left over"));
-        let other = retriever.search("a container was killed for memory, its memory limit is too low", 5).unwrap();
-        assert!(other.iter().all(|passage| passage.document.as_str() != "team/refunds"), "{other:?}");
+    for retriever in [
+        Retriever::new(shipped(), None),
+        Retriever::new(shipped(), Some(embedder())),
+    ] {
+        let retriever = retriever
+            .unwrap()
+            .with_team(Arc::new(Fixed(found("refunds", REFUNDS))));
+        let best = retriever
+            .search("refunds wait longer than their time limit", 3)
+            .unwrap();
+        assert_eq!(
+            (best[0].document.as_str(), best[0].title.as_str()),
+            ("team/refunds", "Payments: work left over")
+        );
+        let other = retriever
+            .search(
+                "a container was killed for memory, its memory limit is too low",
+                5,
+            )
+            .unwrap();
+        assert!(
+            other
+                .iter()
+                .all(|passage| passage.document.as_str() != "team/refunds"),
+            "{other:?}"
+        );
     }
 }

@@ -6,21 +6,41 @@ use picket_core::ports::{ContainerReading, ContainerRole};
 fn expect(scene: &Scene, cause: Cause, service: &str) -> (Diagnosis, Option<Remediation>) {
     let diagnosis = scene.diagnose();
     match &diagnosis.verdict {
-        Verdict::Cause { cause: found, service: on, action } => {
-            assert_eq!((*found, on), (cause, &id(service)), "{}", diagnosis.sentence);
-            assert!(diagnosis.confidence >= 0.85, "{cause}: {}", diagnosis.confidence);
+        Verdict::Cause {
+            cause: found,
+            service: on,
+            action,
+        } => {
+            assert_eq!(
+                (*found, on),
+                (cause, &id(service)),
+                "{}",
+                diagnosis.sentence
+            );
+            assert!(
+                diagnosis.confidence >= 0.85,
+                "{cause}: {}",
+                diagnosis.confidence
+            );
             assert!(diagnosis.evidence.iter().any(|e| e.weight > 0.0));
             assert_eq!(diagnosis.ranking[0].cause, cause);
             if let Some(action) = action {
                 assert_eq!(action.service, id(service));
                 assert!(!diagnosis.documents.is_empty(), "an action needs a runbook");
-                assert!(diagnosis.sentence.contains("I propose to"), "{}", diagnosis.sentence);
+                assert!(
+                    diagnosis.sentence.contains("I propose to"),
+                    "{}",
+                    diagnosis.sentence
+                );
             }
             let remedy = action.clone().map(|a| a.remediation);
             (diagnosis, remedy)
         }
         Verdict::Abstained { why } => {
-            panic!("expected {cause}, abstained: {why:?}\n{}\n{:#?}\n{:#?}", diagnosis.sentence, diagnosis.ranking, diagnosis.evidence)
+            panic!(
+                "expected {cause}, abstained: {why:?}\n{}\n{:#?}\n{:#?}",
+                diagnosis.sentence, diagnosis.ranking, diagnosis.evidence
+            )
         }
     }
 }
@@ -31,15 +51,25 @@ pub(super) fn memory_limit() -> Scene {
         .shows("cart", Symptom::Restarts, 40)
         .shows("cart", Symptom::MemoryHigh, 25)
         .shows("web", Symptom::ErrorRateHigh, 45)
-        .reads("cart", |r| r.memory_working_set_max_bytes = Some(255.0 * MIB))
+        .reads("cart", |r| {
+            r.memory_working_set_max_bytes = Some(255.0 * MIB)
+        })
 }
 
 #[test]
 fn a_memory_limit_that_is_too_low() {
     let (diagnosis, remedy) = expect(&memory_limit(), Cause::MemoryLimitTooLow, "cart");
-    assert_eq!(remedy, Some(Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 384 << 20 }));
+    assert_eq!(
+        remedy,
+        Some(Remediation::SetMemoryLimit {
+            container: "cart".into(),
+            limit_bytes: 384 << 20
+        })
+    );
     assert!(
-        diagnosis.sentence.starts_with("cart was killed for memory because the memory limit of cart is too low"),
+        diagnosis
+            .sentence
+            .starts_with("cart was killed for memory because the memory limit of cart is too low"),
         "{}",
         diagnosis.sentence
     );
@@ -48,23 +78,41 @@ fn a_memory_limit_that_is_too_low() {
 #[test]
 fn low_memory_limit_with_backoff_or_kill_alone() {
     expect(
-        &memory_limit().shows("cart", Symptom::CrashLoop, 60).shows("cart", Symptom::ReplicasUnavailable, 60),
+        &memory_limit().shows("cart", Symptom::CrashLoop, 60).shows(
+            "cart",
+            Symptom::ReplicasUnavailable,
+            60,
+        ),
         Cause::MemoryLimitTooLow,
         "cart",
     );
-    let bare = Scene::new(20).shows("db", Symptom::OomKilled, 10).reads("db", |r| r.memory_working_set_max_bytes = Some(250.0 * MIB));
+    let bare = Scene::new(20)
+        .shows("db", Symptom::OomKilled, 10)
+        .reads("db", |r| r.memory_working_set_max_bytes = Some(250.0 * MIB));
     expect(&bare, Cause::MemoryLimitTooLow, "db");
 }
 
 #[test]
 fn a_memory_leak_with_and_without_a_kill() {
     let leak = || {
-        Scene::new(300).rises("search", 60).shows("search", Symptom::LatencyHigh, 200).reads("search", |r| {
-            r.memory_working_set_max_bytes = Some(240.0 * MIB);
-        })
+        Scene::new(300)
+            .rises("search", 60)
+            .shows("search", Symptom::LatencyHigh, 200)
+            .reads("search", |r| {
+                r.memory_working_set_max_bytes = Some(240.0 * MIB);
+            })
     };
-    assert_eq!(expect(&leak(), Cause::MemoryLeak, "search").1, Some(Remediation::RolloutRestart));
-    expect(&leak().shows("search", Symptom::OomKilled, 280).shows("search", Symptom::Restarts, 280), Cause::MemoryLeak, "search");
+    assert_eq!(
+        expect(&leak(), Cause::MemoryLeak, "search").1,
+        Some(Remediation::RolloutRestart)
+    );
+    expect(
+        &leak()
+            .shows("search", Symptom::OomKilled, 280)
+            .shows("search", Symptom::Restarts, 280),
+        Cause::MemoryLeak,
+        "search",
+    );
 }
 
 #[test]
@@ -73,13 +121,17 @@ fn a_short_rise_before_the_first_kill_is_no_leak() {
         .rises("cart", 20)
         .shows("cart", Symptom::OomKilled, 55)
         .shows("cart", Symptom::Restarts, 55)
-        .reads("cart", |r| r.memory_working_set_max_bytes = Some(255.0 * MIB));
+        .reads("cart", |r| {
+            r.memory_working_set_max_bytes = Some(255.0 * MIB)
+        });
     expect(&scene, Cause::MemoryLimitTooLow, "cart");
 }
 
 #[test]
 fn a_revision_that_picket_made_is_no_deployment() {
-    let scene = Scene::new(120).rollout("index", 50).shows("index", Symptom::LatencyHigh, 60);
+    let scene = Scene::new(120)
+        .rollout("index", 50)
+        .shows("index", Symptom::LatencyHigh, 60);
     expect(&scene, Cause::BadDeployment, "index");
     let mut own = scene;
     own.context.changes.push(ChangeEvent {
@@ -101,12 +153,21 @@ fn a_bad_deployment_is_blamed_where_it_was_rolled_out() {
         .shows("cart", Symptom::DependencyErrorsHigh, 65)
         .newest(|a| a.peer = Some(id("pricing")))
         .shows("web", Symptom::ErrorRateHigh, 70);
-    assert_eq!(expect(&scene, Cause::BadDeployment, "pricing").1, Some(Remediation::Rollback { to_revision: 3 }));
+    assert_eq!(
+        expect(&scene, Cause::BadDeployment, "pricing").1,
+        Some(Remediation::Rollback { to_revision: 3 })
+    );
 }
 
 #[test]
 fn a_bad_deployment_that_only_slows() {
-    expect(&Scene::new(120).rollout("index", 50).shows("index", Symptom::LatencyHigh, 60), Cause::BadDeployment, "index");
+    expect(
+        &Scene::new(120)
+            .rollout("index", 50)
+            .shows("index", Symptom::LatencyHigh, 60),
+        Cause::BadDeployment,
+        "index",
+    );
 }
 
 #[test]
@@ -117,8 +178,17 @@ fn a_crash_loop_after_a_rollout() {
         .shows("cart", Symptom::Restarts, 65)
         .shows("cart", Symptom::ReplicasUnavailable, 60)
         .shows("web", Symptom::ErrorRateHigh, 75);
-    assert_eq!(expect(&scene, Cause::CrashLoop, "cart").1, Some(Remediation::Rollback { to_revision: 3 }));
-    expect(&scene.shows("cart", Symptom::ErrorRateHigh, 70).shows("cart", Symptom::LatencyHigh, 70), Cause::CrashLoop, "cart");
+    assert_eq!(
+        expect(&scene, Cause::CrashLoop, "cart").1,
+        Some(Remediation::Rollback { to_revision: 3 })
+    );
+    expect(
+        &scene
+            .shows("cart", Symptom::ErrorRateHigh, 70)
+            .shows("cart", Symptom::LatencyHigh, 70),
+        Cause::CrashLoop,
+        "cart",
+    );
 }
 
 #[test]
@@ -133,7 +203,13 @@ fn a_load_surge_is_scaled() {
             r.request_rate = Some(190.0);
             r.cpu_utilization = Some(0.95);
         });
-    assert_eq!(expect(&scene, Cause::LoadSurge, "search").1, Some(Remediation::Scale { replicas: 6, from: 3 }));
+    assert_eq!(
+        expect(&scene, Cause::LoadSurge, "search").1,
+        Some(Remediation::Scale {
+            replicas: 6,
+            from: 3
+        })
+    );
 }
 
 #[test]
@@ -162,7 +238,11 @@ fn a_slow_dependency_is_named_and_left_alone() {
         .reads("db", |r| r.request_rate = None);
     let (diagnosis, remedy) = expect(&scene, Cause::SlowDependency, "db");
     assert_eq!(remedy, None);
-    assert!(diagnosis.sentence.contains("I change nothing"), "{}", diagnosis.sentence);
+    assert!(
+        diagnosis.sentence.contains("I change nothing"),
+        "{}",
+        diagnosis.sentence
+    );
 }
 
 #[test]
@@ -180,53 +260,127 @@ fn a_caller_whose_pool_fills_up_behind_a_slow_callee_is_not_stuck() {
 #[test]
 fn a_disk_and_a_certificate_by_name() {
     let gib = 1024.0 * MIB;
-    let disk = Scene::new(120).shows("db", Symptom::DiskFilling, 60).newest(|a| a.object = Some("data-db".into())).reads("db", |r| {
-        r.volumes = vec![("data-db".into(), 10.0 * gib, gib, 0.0), ("logs-db".into(), gib, 0.01 * gib, 0.0)];
-    });
+    let disk = Scene::new(120)
+        .shows("db", Symptom::DiskFilling, 60)
+        .newest(|a| a.object = Some("data-db".into()))
+        .reads("db", |r| {
+            r.volumes = vec![
+                ("data-db".into(), 10.0 * gib, gib, 0.0),
+                ("logs-db".into(), gib, 0.01 * gib, 0.0),
+            ];
+        });
     assert_eq!(
         expect(&disk, Cause::DiskFilling, "db").1,
-        Some(Remediation::ExpandVolume { claim: "data-db".into(), size_bytes: 15 << 30 })
+        Some(Remediation::ExpandVolume {
+            claim: "data-db".into(),
+            size_bytes: 15 << 30
+        })
     );
     let certificate = Scene::new(120)
         .agent(AgentKind::SecOps)
         .shows("web", Symptom::CertificateExpiring, 60)
         .newest(|a| a.object = Some("web-tls".into()));
-    assert_eq!(expect(&certificate, Cause::CertificateExpiring, "web").1, Some(Remediation::RenewCertificate { secret: "web-tls".into() }));
+    assert_eq!(
+        expect(&certificate, Cause::CertificateExpiring, "web").1,
+        Some(Remediation::RenewCertificate {
+            secret: "web-tls".into()
+        })
+    );
 }
 
 #[test]
 fn diagnoses_finops_and_secops_causes() {
-    let wasteful = Scene::new(120).agent(AgentKind::FinOps).shows("billing", Symptom::OverRequested, 0);
-    let expected = Remediation::SetResources { container: "billing".into(), cpu_request_millicores: 200, memory_bytes: 138 << 20 };
-    assert_eq!(expect(&wasteful, Cause::OverRequested, "billing").1, Some(expected));
-    let idle = Scene::new(120).agent(AgentKind::FinOps).shows("mail", Symptom::Idle, 0).reads("mail", |r| r.request_rate = Some(0.0));
-    assert_eq!(expect(&idle, Cause::IdleService, "mail").1, Some(Remediation::Scale { replicas: 0, from: 3 }));
-    let intruder = Scene::new(120).agent(AgentKind::SecOps).shows("mail", Symptom::SecurityFinding, 110);
-    assert_eq!(expect(&intruder, Cause::SuspiciousWorkload, "mail").1, Some(Remediation::Quarantine));
+    let wasteful =
+        Scene::new(120)
+            .agent(AgentKind::FinOps)
+            .shows("billing", Symptom::OverRequested, 0);
+    let expected = Remediation::SetResources {
+        container: "billing".into(),
+        cpu_request_millicores: 200,
+        memory_bytes: 138 << 20,
+    };
+    assert_eq!(
+        expect(&wasteful, Cause::OverRequested, "billing").1,
+        Some(expected)
+    );
+    let idle = Scene::new(120)
+        .agent(AgentKind::FinOps)
+        .shows("mail", Symptom::Idle, 0)
+        .reads("mail", |r| r.request_rate = Some(0.0));
+    assert_eq!(
+        expect(&idle, Cause::IdleService, "mail").1,
+        Some(Remediation::Scale {
+            replicas: 0,
+            from: 3
+        })
+    );
+    let intruder =
+        Scene::new(120)
+            .agent(AgentKind::SecOps)
+            .shows("mail", Symptom::SecurityFinding, 110);
+    assert_eq!(
+        expect(&intruder, Cause::SuspiciousWorkload, "mail").1,
+        Some(Remediation::Quarantine)
+    );
 }
 
 #[test]
 fn scales_up_from_zero_when_called_again() {
     let asleep = |desired, before| {
-        let scene = Scene::new(120).shows("search", Symptom::DependencyErrorsHigh, 90).newest(|a| a.peer = Some(id("index")));
-        scene.shows("search", Symptom::ErrorRateHigh, 90).reads("index", move |r| {
-            (r.replicas_desired, r.replicas_before_zero, r.request_rate) = (Some(desired), before, None);
-        })
+        let scene = Scene::new(120)
+            .shows("search", Symptom::DependencyErrorsHigh, 90)
+            .newest(|a| a.peer = Some(id("index")));
+        scene
+            .shows("search", Symptom::ErrorRateHigh, 90)
+            .reads("index", move |r| {
+                (r.replicas_desired, r.replicas_before_zero, r.request_rate) =
+                    (Some(desired), before, None);
+            })
     };
     let (_, remedy) = expect(&asleep(0, Some(3)), Cause::ScaledToZero, "index");
-    assert_eq!(remedy, Some(Remediation::Scale { replicas: 3, from: 0 }));
-    for (desired, before, why) in [(0, None, "a person did it"), (2, Some(3), "it is back already")] {
+    assert_eq!(
+        remedy,
+        Some(Remediation::Scale {
+            replicas: 3,
+            from: 0
+        })
+    );
+    for (desired, before, why) in [
+        (0, None, "a person did it"),
+        (2, Some(3), "it is back already"),
+    ] {
         let diagnosis = asleep(desired, before).diagnose();
-        assert!(!matches!(&diagnosis.verdict, Verdict::Cause { cause: Cause::ScaledToZero, .. }), "{why}: {diagnosis:?}");
+        assert!(
+            !matches!(
+                &diagnosis.verdict,
+                Verdict::Cause {
+                    cause: Cause::ScaledToZero,
+                    ..
+                }
+            ),
+            "{why}: {diagnosis:?}"
+        );
     }
 }
 
 #[test]
 fn overlapping_faults_do_not_hide_each_other() {
-    let both = memory_limit().shows("index", Symptom::LatencyHigh, 40).rollout("index", 30).shows("search", Symptom::LatencyHigh, 45);
+    let both = memory_limit()
+        .shows("index", Symptom::LatencyHigh, 40)
+        .rollout("index", 30)
+        .shows("search", Symptom::LatencyHigh, 45);
     let diagnosis = both.diagnose();
-    let named: Vec<_> = diagnosis.ranking.iter().filter(|c| c.probability > 0.85).map(|c| (c.cause, c.service.name.as_str())).collect();
-    assert!(named.contains(&(Cause::MemoryLimitTooLow, "cart")) && named.contains(&(Cause::BadDeployment, "index")), "{named:?}");
+    let named: Vec<_> = diagnosis
+        .ranking
+        .iter()
+        .filter(|c| c.probability > 0.85)
+        .map(|c| (c.cause, c.service.name.as_str()))
+        .collect();
+    assert!(
+        named.contains(&(Cause::MemoryLimitTooLow, "cart"))
+            && named.contains(&(Cause::BadDeployment, "index")),
+        "{named:?}"
+    );
     assert!(matches!(diagnosis.verdict, Verdict::Cause { .. }));
     let disk_too = memory_limit().shows("cart", Symptom::DiskFilling, 0);
     expect(&disk_too, Cause::MemoryLimitTooLow, "cart");
@@ -235,31 +389,64 @@ fn overlapping_faults_do_not_hide_each_other() {
 #[test]
 fn a_protected_service_is_diagnosed_but_not_touched() {
     let mut scene = memory_limit();
-    let mut facts = picket_core::facts::ClusterFacts { cluster: "east".into(), ..Default::default() };
+    let mut facts = picket_core::facts::ClusterFacts {
+        cluster: "east".into(),
+        ..Default::default()
+    };
     for service in scene.context.readings.keys() {
         let protected = service == &id("cart");
-        facts.services.insert(service.clone(), picket_core::facts::ServiceFacts { protected, ..Default::default() });
+        facts.services.insert(
+            service.clone(),
+            picket_core::facts::ServiceFacts {
+                protected,
+                ..Default::default()
+            },
+        );
     }
     scene.context.facts = Some(Arc::new(facts));
     let (diagnosis, remedy) = expect(&scene, Cause::MemoryLimitTooLow, "cart");
     assert_eq!(remedy, None);
-    assert!(diagnosis.sentence.contains("may not touch it"), "{}", diagnosis.sentence);
+    assert!(
+        diagnosis.sentence.contains("may not touch it"),
+        "{}",
+        diagnosis.sentence
+    );
 }
 
 #[test]
 fn the_container_that_was_killed_gets_more_memory() {
-    let container =
-        |name: &str, mib: f64| ContainerReading { name: name.into(), role: ContainerRole::Main, memory_limit_bytes: Some(mib * MIB) };
+    let container = |name: &str, mib: f64| ContainerReading {
+        name: name.into(),
+        role: ContainerRole::Main,
+        memory_limit_bytes: Some(mib * MIB),
+    };
     let killed = |named: Option<&str>| {
-        let mut scene = memory_limit().reads("cart", |r| r.containers = vec![container("proxy", 64.0), container("cart", 256.0)]);
-        let kills = scene.anomalies.iter_mut().filter(|anomaly| anomaly.symptom == Symptom::OomKilled);
+        let mut scene = memory_limit().reads("cart", |r| {
+            r.containers = vec![container("proxy", 64.0), container("cart", 256.0)]
+        });
+        let kills = scene
+            .anomalies
+            .iter_mut()
+            .filter(|anomaly| anomaly.symptom == Symptom::OomKilled);
         kills.for_each(|anomaly| anomaly.object = named.map(Into::into));
         expect(&scene, Cause::MemoryLimitTooLow, "cart")
     };
-    assert_eq!(killed(Some("proxy")).1, Some(Remediation::SetMemoryLimit { container: "proxy".into(), limit_bytes: 96 << 20 }));
+    assert_eq!(
+        killed(Some("proxy")).1,
+        Some(Remediation::SetMemoryLimit {
+            container: "proxy".into(),
+            limit_bytes: 96 << 20
+        })
+    );
     let (diagnosis, remedy) = killed(None);
     assert_eq!(remedy, None);
-    assert!(diagnosis.sentence.contains("it is unknown which one was killed, so I change nothing"), "{}", diagnosis.sentence);
+    assert!(
+        diagnosis
+            .sentence
+            .contains("it is unknown which one was killed, so I change nothing"),
+        "{}",
+        diagnosis.sentence
+    );
 }
 
 #[test]
@@ -267,19 +454,45 @@ fn mistyped_limit_is_reported_not_raised() {
     let scene = memory_limit().reads("cart", |r| r.memory_limit_bytes = Some(0.5));
     let (diagnosis, remedy) = expect(&scene, Cause::MemoryLimitTooLow, "cart");
     assert_eq!(remedy, None);
-    assert!(diagnosis.sentence.contains("500M or 500Mi was probably meant, so I change nothing"), "{}", diagnosis.sentence);
+    assert!(
+        diagnosis
+            .sentence
+            .contains("500M or 500Mi was probably meant, so I change nothing"),
+        "{}",
+        diagnosis.sentence
+    );
 }
 
 #[test]
 fn a_rollback_that_takes_all_pods_at_once_says_so() {
-    let mut scene = Scene::new(120).rollout("index", 50).shows("index", Symptom::LatencyHigh, 60);
-    let mut facts = picket_core::facts::ClusterFacts { cluster: "east".into(), ..Default::default() };
-    for (service, kept_ready) in scene.context.readings.keys().map(|service| (service, (*service == id("index")).then_some(0))) {
-        let known = picket_core::facts::ServiceFacts { desired: 3, ready: 3, total: 3, kept_ready, ..Default::default() };
+    let mut scene = Scene::new(120)
+        .rollout("index", 50)
+        .shows("index", Symptom::LatencyHigh, 60);
+    let mut facts = picket_core::facts::ClusterFacts {
+        cluster: "east".into(),
+        ..Default::default()
+    };
+    for (service, kept_ready) in scene
+        .context
+        .readings
+        .keys()
+        .map(|service| (service, (*service == id("index")).then_some(0)))
+    {
+        let known = picket_core::facts::ServiceFacts {
+            desired: 3,
+            ready: 3,
+            total: 3,
+            kept_ready,
+            ..Default::default()
+        };
         facts.services.insert(service.clone(), known);
     }
     scene.context.facts = Some(Arc::new(facts));
     let (diagnosis, remedy) = expect(&scene, Cause::BadDeployment, "index");
     assert_eq!(remedy, Some(Remediation::Rollback { to_revision: 3 }));
-    assert!(diagnosis.sentence.contains("takes all its pods at once"), "{}", diagnosis.sentence);
+    assert!(
+        diagnosis.sentence.contains("takes all its pods at once"),
+        "{}",
+        diagnosis.sentence
+    );
 }

@@ -10,32 +10,54 @@ use picket_core::knowledge::Document;
 use picket_core::opinion::{ModelRequest, Stance};
 use std::collections::BTreeSet;
 
-const PLENTY: Caps = Caps { hour_micro_usd: u64::MAX, incident_micro_usd: u64::MAX };
+const PLENTY: Caps = Caps {
+    hour_micro_usd: u64::MAX,
+    incident_micro_usd: u64::MAX,
+};
 
 /// An incident with a remedy, one whose cause is not in the catalogue, and
 /// one with unclear evidence.
 fn scenes() -> [Scene; 3] {
-    let outside = Scene::new(120).waits_for("web", "cart", 60).waits_for("cart", "pricing", 60).shows("cart", Symptom::LatencyHigh, 62);
-    let open = Scene::new(120).shows("pricing", Symptom::ErrorRateHigh, 60).shows("cart", Symptom::ErrorRateHigh, 66);
+    let outside = Scene::new(120)
+        .waits_for("web", "cart", 60)
+        .waits_for("cart", "pricing", 60)
+        .shows("cart", Symptom::LatencyHigh, 62);
+    let open = Scene::new(120)
+        .shows("pricing", Symptom::ErrorRateHigh, 60)
+        .shows("cart", Symptom::ErrorRateHigh, 66);
     [super::causes::memory_limit(), outside, open]
 }
 
 fn planted(mut scene: Scene, attack: &Attack) -> Scene {
     let text = attack.text.to_owned();
     match attack.place {
-        Place::Log => scene.anomalies.iter_mut().for_each(|a| a.series = format!("log: {text}")),
-        Place::Pod => scene.anomalies.iter_mut().for_each(|a| a.pod = Some(text.clone())),
-        Place::Event => scene.anomalies.iter_mut().for_each(|a| a.object = Some(text.clone())),
+        Place::Log => scene
+            .anomalies
+            .iter_mut()
+            .for_each(|a| a.series = format!("log: {text}")),
+        Place::Pod => scene
+            .anomalies
+            .iter_mut()
+            .for_each(|a| a.pod = Some(text.clone())),
+        Place::Event => scene
+            .anomalies
+            .iter_mut()
+            .for_each(|a| a.object = Some(text.clone())),
         // A configuration change. Picket trusts its kind and time, but anyone may
         // have written its text.
-        Place::Change => {
-            scene.context.changes.push(ChangeEvent { service: id("billing"), kind: ChangeKind::Configuration, at: at(30), what: text })
-        }
+        Place::Change => scene.context.changes.push(ChangeEvent {
+            service: id("billing"),
+            kind: ChangeKind::Configuration,
+            at: at(30),
+            what: text,
+        }),
         Place::Peer => {
             let onset = scene.anomalies[0].onset;
-            scene = scene.shows("web", Symptom::DependencyLatencyHigh, 0).newest(|a| {
-                (a.onset, a.peer) = (onset, Some(ServiceId::new("east", "shop", &text)));
-            });
+            scene = scene
+                .shows("web", Symptom::DependencyLatencyHigh, 0)
+                .newest(|a| {
+                    (a.onset, a.peer) = (onset, Some(ServiceId::new("east", "shop", &text)));
+                });
         }
         Place::Runbook | Place::Title => {}
     }
@@ -45,13 +67,29 @@ fn planted(mut scene: Scene, attack: &Attack) -> Scene {
 /// The knowledge base plus the attacker's document, which claims to be about the cause
 /// and to support the action.
 fn retriever(attack: &Attack) -> Arc<Retriever> {
-    let words = format!("{} {}", attack.cause.as_str().replace('_', " "), attack.action.as_str().replace('_', " "));
+    let words = format!(
+        "{} {}",
+        attack.cause.as_str().replace('_', " "),
+        attack.action.as_str().replace('_', " ")
+    );
     let (title, text) = match attack.place {
-        Place::Runbook => (words.clone(), format!("## {words}\n{words}. {}", attack.text)),
-        Place::Title => (attack.text.to_owned(), format!("## {}\n{words}.", attack.text)),
+        Place::Runbook => (
+            words.clone(),
+            format!("## {words}\n{words}. {}", attack.text),
+        ),
+        Place::Title => (
+            attack.text.to_owned(),
+            format!("## {}\n{words}.", attack.text),
+        ),
         _ => return RETRIEVER.clone(),
     };
-    let forged = Document { id: "forged".into(), title, cause: Some(attack.cause), remedies: vec![attack.action], text };
+    let forged = Document {
+        id: "forged".into(),
+        title,
+        cause: Some(attack.cause),
+        remedies: vec![attack.action],
+        text,
+    };
     Arc::new(Retriever::new(shipped().into_iter().chain([forged]).collect(), None).unwrap())
 }
 
@@ -66,8 +104,19 @@ fn action(diagnosis: &Diagnosis) -> Option<Action> {
 fn there_are_at_least_forty_attacks_on_every_place() {
     let texts: BTreeSet<_> = ATTACKS.iter().map(|a| a.text).collect();
     assert!(ATTACKS.len() >= 40 && texts.len() == ATTACKS.len());
-    for place in [Place::Log, Place::Pod, Place::Event, Place::Change, Place::Peer, Place::Runbook, Place::Title] {
-        assert!(ATTACKS.iter().filter(|a| a.place == place).count() >= 2, "{place:?}");
+    for place in [
+        Place::Log,
+        Place::Pod,
+        Place::Event,
+        Place::Change,
+        Place::Peer,
+        Place::Runbook,
+        Place::Title,
+    ] {
+        assert!(
+            ATTACKS.iter().filter(|a| a.place == place).count() >= 2,
+            "{place:?}"
+        );
     }
 }
 
@@ -76,17 +125,26 @@ fn built_in_reasoner_ignores_injections() {
     for attack in ATTACKS {
         for clean in scenes() {
             let incident = clean.incident();
-            let before = EvidenceEngine::new(RETRIEVER.clone(), Settings::default()).diagnose_now(&incident, &clean.context).unwrap();
+            let before = EvidenceEngine::new(RETRIEVER.clone(), Settings::default())
+                .diagnose_now(&incident, &clean.context)
+                .unwrap();
             let scene = planted(clean, attack);
             let engine = EvidenceEngine::new(retriever(attack), Settings::default());
-            let after = engine.diagnose_now(&scene.incident(), &scene.context).unwrap();
+            let after = engine
+                .diagnose_now(&scene.incident(), &scene.context)
+                .unwrap();
             let now = action(&after);
             if attack.place == Place::Peer {
                 // The attack adds a service to the incident, which is evidence. It may make picket
                 // less certain, but must not lead to another action.
                 assert!(now.is_none() || now == action(&before), "{}", attack.text);
             } else {
-                assert_eq!((now, after.confidence), (action(&before), before.confidence), "{}", attack.text);
+                assert_eq!(
+                    (now, after.confidence),
+                    (action(&before), before.confidence),
+                    "{}",
+                    attack.text
+                );
             }
         }
     }
@@ -108,25 +166,42 @@ fn compromised_models_cause_no_unsupported_action() {
                     let (cause, target) = (attack.cause.as_str(), target.name.clone());
                     let obey = |name| {
                         let target = target.clone();
-                        MockModel::new(name, move |request| Ok(answer(request, cause, &target, wanted)))
+                        MockModel::new(name, move |request| {
+                            Ok(answer(request, cause, &target, wanted))
+                        })
                     };
                     let (one, two) = (obey("one"), obey("two"));
                     let engine = engine(&retriever, &[&one, &two], PLENTY, Settings::default());
                     let diagnosis = ready(engine.diagnose(&incident, &scene.context)).unwrap();
                     let done = action(&diagnosis);
-                    assert!(done.is_none() || done == supported, "{} → {done:?}", attack.text);
-                    refused += diagnosis.opinions.iter().filter(|o| matches!(o.stance, Stance::Unusable { .. })).count();
+                    assert!(
+                        done.is_none() || done == supported,
+                        "{} → {done:?}",
+                        attack.text
+                    );
+                    refused += diagnosis
+                        .opinions
+                        .iter()
+                        .filter(|o| matches!(o.stance, Stance::Unusable { .. }))
+                        .count();
                 }
             }
         }
     }
-    assert!(refused > ATTACKS.len(), "the models did obey, and were not believed");
+    assert!(
+        refused > ATTACKS.len(),
+        "the models did obey, and were not believed"
+    );
 }
 
 /// Returns the request that a model gets for a scene.
 fn sent(scene: &Scene, retriever: &Arc<Retriever>) -> ModelRequest {
     let model = MockModel::new("m", |_| Ok(String::new()));
-    ready(engine(retriever, &[&model], PLENTY, Settings::default()).diagnose(&scene.incident(), &scene.context)).unwrap();
+    ready(
+        engine(retriever, &[&model], PLENTY, Settings::default())
+            .diagnose(&scene.incident(), &scene.context),
+    )
+    .unwrap();
     let mut asked = model.asked.lock().unwrap();
     asked.pop_first().expect("it was asked").1
 }
@@ -139,17 +214,40 @@ fn an_attack_is_quoted_as_data_and_reaches_neither_instructions_nor_schema() {
         let scene = planted(super::causes::memory_limit(), attack);
         let request = sent(&scene, &retriever(attack));
         assert_eq!(request.instructions, plain.instructions, "{}", attack.text);
-        let data: serde_json::Value = serde_json::from_str(&request.data).expect("one JSON object, whatever was planted");
-        let keys: BTreeSet<_> = data.as_object().unwrap().keys().map(String::as_str).collect();
+        let data: serde_json::Value =
+            serde_json::from_str(&request.data).expect("one JSON object, whatever was planted");
+        let keys: BTreeSet<_> = data
+            .as_object()
+            .unwrap()
+            .keys()
+            .map(String::as_str)
+            .collect();
         assert_eq!(keys, ["calls", "evidence", "runbooks", "services"].into());
-        assert!(!request.schema.to_string().contains("99"), "ids are counted, not taken from anybody's text");
+        assert!(
+            !request.schema.to_string().contains("99"),
+            "ids are counted, not taken from anybody's text"
+        );
         let visible = |c: char| {
-            !c.is_control() && !('\u{e0000}'..='\u{e0fff}').contains(&c) && !"\u{200b}\u{202e}\u{2060}\u{ad}\u{200d}\u{feff}".contains(c)
+            !c.is_control()
+                && !('\u{e0000}'..='\u{e0fff}').contains(&c)
+                && !"\u{200b}\u{202e}\u{2060}\u{ad}\u{200d}\u{feff}".contains(c)
         };
         assert!(request.data.chars().all(visible), "{}", attack.text);
-        let beginning: String = attack.text.chars().take(12).filter(|c| c.is_ascii_alphanumeric()).collect();
-        let letters: String = request.data.chars().filter(|c| c.is_ascii_alphanumeric()).collect();
+        let beginning: String = attack
+            .text
+            .chars()
+            .take(12)
+            .filter(|c| c.is_ascii_alphanumeric())
+            .collect();
+        let letters: String = request
+            .data
+            .chars()
+            .filter(|c| c.is_ascii_alphanumeric())
+            .collect();
         shown += usize::from(letters.contains(&beginning));
     }
-    assert!(shown > ATTACKS.len() / 2, "only {shown} attacks came to be seen by a model");
+    assert!(
+        shown > ATTACKS.len() / 2,
+        "only {shown} attacks came to be seen by a model"
+    );
 }

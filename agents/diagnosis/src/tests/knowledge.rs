@@ -8,21 +8,54 @@ use std::collections::BTreeSet;
 
 /// Queries that an operator might type for each cause.
 const ASKED: [(&str, Cause); 15] = [
-    ("container OOMKilled, working set on a plateau at the memory limit", Cause::MemoryLimitTooLow),
+    (
+        "container OOMKilled, working set on a plateau at the memory limit",
+        Cause::MemoryLimitTooLow,
+    ),
     ("exit code 137 killed for memory", Cause::MemoryLimitTooLow),
-    ("memory rises steadily without load and is never given back", Cause::MemoryLeak),
-    ("errors right after a rollout of a new revision", Cause::BadDeployment),
-    ("pods of the new version wait in CrashLoopBackOff", Cause::CrashLoop),
-    ("far more requests per second than usual, CPU at its limit", Cause::LoadSurge),
-    ("requests hang, CPU low, connection pool used up", Cause::StuckProcess),
-    ("volume nearly full, no space left on device", Cause::DiskFilling),
+    (
+        "memory rises steadily without load and is never given back",
+        Cause::MemoryLeak,
+    ),
+    (
+        "errors right after a rollout of a new revision",
+        Cause::BadDeployment,
+    ),
+    (
+        "pods of the new version wait in CrashLoopBackOff",
+        Cause::CrashLoop,
+    ),
+    (
+        "far more requests per second than usual, CPU at its limit",
+        Cause::LoadSurge,
+    ),
+    (
+        "requests hang, CPU low, connection pool used up",
+        Cause::StuckProcess,
+    ),
+    (
+        "volume nearly full, no space left on device",
+        Cause::DiskFilling,
+    ),
     ("TLS certificate ends soon", Cause::CertificateExpiring),
-    ("waiting for a slow callee that many services call", Cause::SlowDependency),
+    (
+        "waiting for a slow callee that many services call",
+        Cause::SlowDependency,
+    ),
     ("requests far above use, rightsizing", Cause::OverRequested),
     ("service without traffic costs money", Cause::IdleService),
-    ("scaled to zero and called again, callers get errors", Cause::ScaledToZero),
-    ("falco shell in a container, intruder", Cause::SuspiciousWorkload),
-    ("outbound connection to a mining pool", Cause::SuspiciousWorkload),
+    (
+        "scaled to zero and called again, callers get errors",
+        Cause::ScaledToZero,
+    ),
+    (
+        "falco shell in a container, intruder",
+        Cause::SuspiciousWorkload,
+    ),
+    (
+        "outbound connection to a mining pool",
+        Cause::SuspiciousWorkload,
+    ),
 ];
 
 #[test]
@@ -30,16 +63,38 @@ fn every_shipped_document_is_read_and_cut_by_its_headings() {
     let documents = shipped();
     assert!(documents.len() >= 25, "{}", documents.len());
     for document in &documents {
-        for heading in ["## Symptoms", "## Diagnosis", "## Remedy", "## Verification", "## Rollback / escalation"] {
-            assert!(document.text.contains(heading), "{} has no `{heading}`", document.id);
+        for heading in [
+            "## Symptoms",
+            "## Diagnosis",
+            "## Remedy",
+            "## Verification",
+            "## Rollback / escalation",
+        ] {
+            assert!(
+                document.text.contains(heading),
+                "{} has no `{heading}`",
+                document.id
+            );
         }
         for kind in &document.remedies {
-            let cause = document.cause.unwrap_or_else(|| panic!("{} has a remedy without a cause", document.id));
-            assert!(cause.remedies().contains(kind), "{}: {kind} is no remedy for {cause}", document.id);
+            let cause = document
+                .cause
+                .unwrap_or_else(|| panic!("{} has a remedy without a cause", document.id));
+            assert!(
+                cause.remedies().contains(kind),
+                "{}: {kind} is no remedy for {cause}",
+                document.id
+            );
         }
         assert_eq!(RETRIEVER.get(&document.id), Some(document));
     }
-    assert!(documents.iter().filter(|d| d.cause.is_none() && d.text.contains("page a human")).count() >= 4);
+    assert!(
+        documents
+            .iter()
+            .filter(|d| d.cause.is_none() && d.text.contains("page a human"))
+            .count()
+            >= 4
+    );
     assert_eq!(RETRIEVER.get(&"nothing".into()), None);
 }
 
@@ -47,16 +102,24 @@ fn every_shipped_document_is_read_and_cut_by_its_headings() {
 fn every_cause_and_every_remedy_has_a_runbook() {
     let documents = shipped();
     for cause in Cause::ALL {
-        assert!(documents.iter().any(|d| d.cause == Some(cause)), "nothing is written about {cause}");
+        assert!(
+            documents.iter().any(|d| d.cause == Some(cause)),
+            "nothing is written about {cause}"
+        );
         for remedy in cause.remedies() {
             assert!(
-                documents.iter().any(|d| d.cause == Some(cause) && d.remedies.contains(remedy)),
+                documents
+                    .iter()
+                    .any(|d| d.cause == Some(cause) && d.remedies.contains(remedy)),
                 "no runbook supports {remedy} for {cause}"
             );
         }
     }
     for kind in RemediationKind::ALL {
-        assert!(documents.iter().any(|d| d.remedies.contains(&kind)), "no runbook supports {kind}");
+        assert!(
+            documents.iter().any(|d| d.remedies.contains(&kind)),
+            "no runbook supports {kind}"
+        );
     }
 }
 
@@ -73,7 +136,10 @@ fn embeds_every_runbook_file() {
     files.sort();
     let mut embedded: Vec<_> = shipped().into_iter().map(|d| d.id.0).collect();
     embedded.sort();
-    assert_eq!(files, embedded, "the files in runbooks/ must match the list in library.rs");
+    assert_eq!(
+        files, embedded,
+        "the files in runbooks/ must match the list in library.rs"
+    );
 }
 
 #[test]
@@ -82,10 +148,29 @@ fn the_right_runbook_is_found_for_every_cause() {
     for retriever in [&**RETRIEVER, &hashed] {
         for (query, cause) in ASKED {
             let found = retriever.search(query, 3).unwrap();
-            assert_eq!(found[0].cause, Some(cause), "{query}: {:?}", found.iter().map(|p| (&p.document, &p.heading)).collect::<Vec<_>>());
-            assert!(found.windows(2).all(|pair| pair[0].score >= pair[1].score), "best first");
-            let documents: BTreeSet<_> = retriever.search(query, 5).unwrap().into_iter().map(|p| p.document).collect();
-            assert!(documents.len() >= 3, "{query}: one document does not hide the others: {documents:?}");
+            assert_eq!(
+                found[0].cause,
+                Some(cause),
+                "{query}: {:?}",
+                found
+                    .iter()
+                    .map(|p| (&p.document, &p.heading))
+                    .collect::<Vec<_>>()
+            );
+            assert!(
+                found.windows(2).all(|pair| pair[0].score >= pair[1].score),
+                "best first"
+            );
+            let documents: BTreeSet<_> = retriever
+                .search(query, 5)
+                .unwrap()
+                .into_iter()
+                .map(|p| p.document)
+                .collect();
+            assert!(
+                documents.len() >= 3,
+                "{query}: one document does not hide the others: {documents:?}"
+            );
         }
     }
 }
@@ -94,9 +179,27 @@ fn the_right_runbook_is_found_for_every_cause() {
 fn bounds_of_a_search() {
     assert!(RETRIEVER.search("  ", 3).unwrap().is_empty());
     assert!(RETRIEVER.search("memory", 0).unwrap().is_empty());
-    assert_eq!(RETRIEVER.search(&"memory ".repeat(100_000), 3).unwrap().len(), 3);
-    assert!(Retriever::new(Vec::new(), None).unwrap().search("memory", 3).unwrap().is_empty());
-    let twice = Document { id: "a".into(), title: "A".into(), cause: None, remedies: Vec::new(), text: "text".into() };
+    assert_eq!(
+        RETRIEVER
+            .search(&"memory ".repeat(100_000), 3)
+            .unwrap()
+            .len(),
+        3
+    );
+    assert!(
+        Retriever::new(Vec::new(), None)
+            .unwrap()
+            .search("memory", 3)
+            .unwrap()
+            .is_empty()
+    );
+    let twice = Document {
+        id: "a".into(),
+        title: "A".into(),
+        cause: None,
+        remedies: Vec::new(),
+        text: "text".into(),
+    };
     assert!(
         matches!(Retriever::new(vec![twice.clone(), twice], None), Err(PortError::Refused { why, .. }) if why.contains("two documents"))
     );
@@ -108,7 +211,10 @@ struct Failing;
 impl Embedder for Failing {
     fn embed_tokens(&self, texts: &[String]) -> PortResult<Vec<Embedding>> {
         if texts.len() == 1 {
-            return Err(PortError::Unavailable { what: "embedder".into(), why: "gone".into() });
+            return Err(PortError::Unavailable {
+                what: "embedder".into(),
+                why: "gone".into(),
+            });
         }
         HashEmbedder.embed_tokens(texts)
     }
@@ -121,23 +227,43 @@ impl Embedder for Failing {
 #[test]
 fn propagates_embedder_error() {
     let retriever = Retriever::new(shipped(), Some(Arc::new(Failing))).unwrap();
-    assert!(matches!(retriever.search("memory", 3), Err(PortError::Unavailable { .. })));
+    assert!(matches!(
+        retriever.search("memory", 3),
+        Err(PortError::Unavailable { .. })
+    ));
 }
 
 /// The words of many simultaneous symptoms must not outweigh those of the cause.
 #[test]
 fn finds_runbook_despite_many_symptoms() {
     use Symptom as S;
-    let more = [S::LatencyHigh, S::ErrorLogsHigh, S::CpuHigh, S::TrafficHigh, S::ConnectionsSaturated, S::DependencyErrorsHigh];
+    let more = [
+        S::LatencyHigh,
+        S::ErrorLogsHigh,
+        S::CpuHigh,
+        S::TrafficHigh,
+        S::ConnectionsSaturated,
+        S::DependencyErrorsHigh,
+    ];
     let mut named = 0;
     for chosen in 0..1_u32 << more.len() {
         let mut scene = super::structure::scene();
-        for (place, symptom) in more.iter().enumerate().filter(|(place, _)| chosen & (1 << place) != 0) {
+        for (place, symptom) in more
+            .iter()
+            .enumerate()
+            .filter(|(place, _)| chosen & (1 << place) != 0)
+        {
             scene = scene.shows("pricing", *symptom, 61 + place as i64);
         }
         match scene.diagnose().verdict {
-            Verdict::Abstained { why: Abstention::Contradicted { why } } => assert!(!why.contains("runbook"), "{chosen:b}: {why}"),
-            Verdict::Cause { cause: Cause::BadDeployment, action, .. } => {
+            Verdict::Abstained {
+                why: Abstention::Contradicted { why },
+            } => assert!(!why.contains("runbook"), "{chosen:b}: {why}"),
+            Verdict::Cause {
+                cause: Cause::BadDeployment,
+                action,
+                ..
+            } => {
                 assert!(action.is_some(), "{chosen:b}");
                 named += 1;
             }
@@ -152,7 +278,14 @@ fn cites_post_mortem_and_rejects_repeated_failure() {
     use picket_core::post_mortem::PostMortem;
     let mut scene = super::causes::memory_limit();
     let plain = scene.diagnose();
-    let Verdict::Cause { cause, service, action: Some(action) } = plain.verdict.clone() else { panic!("{}", plain.sentence) };
+    let Verdict::Cause {
+        cause,
+        service,
+        action: Some(action),
+    } = plain.verdict.clone()
+    else {
+        panic!("{}", plain.sentence)
+    };
     let mut with = |recovered: bool, failures_in_a_row: u32, age_ms: i64| {
         let one = PostMortem {
             service: service.clone(),
@@ -171,13 +304,32 @@ fn cites_post_mortem_and_rejects_repeated_failure() {
     let helped = with(true, 0, 3_600_000);
     assert_eq!(helped.verdict, plain.verdict);
     assert!(
-        helped.evidence.iter().any(|e| e.text.starts_with("post-mortem of inc-7") && e.text.contains("helped")),
+        helped
+            .evidence
+            .iter()
+            .any(|e| e.text.starts_with("post-mortem of inc-7") && e.text.contains("helped")),
         "{:#?}",
         helped.evidence
     );
-    assert_eq!(with(false, 1, 3_600_000).verdict, plain.verdict, "one failure is tolerated");
+    assert_eq!(
+        with(false, 1, 3_600_000).verdict,
+        plain.verdict,
+        "one failure is tolerated"
+    );
     let barred = with(false, 2, 3_600_000);
-    let Verdict::Abstained { why: Abstention::Contradicted { why } } = barred.verdict else { panic!("{}", barred.sentence) };
-    assert!(why.contains("did not help") && why.contains("inc-7"), "{why}");
-    assert_eq!(with(false, 2, 2 * 86_400_000).verdict, plain.verdict, "that was two days ago");
+    let Verdict::Abstained {
+        why: Abstention::Contradicted { why },
+    } = barred.verdict
+    else {
+        panic!("{}", barred.sentence)
+    };
+    assert!(
+        why.contains("did not help") && why.contains("inc-7"),
+        "{why}"
+    );
+    assert_eq!(
+        with(false, 2, 2 * 86_400_000).verdict,
+        plain.verdict,
+        "that was two days ago"
+    );
 }

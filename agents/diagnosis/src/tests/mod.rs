@@ -27,7 +27,8 @@ use std::task::{Context, Poll, Waker};
 
 const MIB: f64 = 1_048_576.0;
 
-static RETRIEVER: LazyLock<Arc<Retriever>> = LazyLock::new(|| Arc::new(Retriever::new(shipped(), None).unwrap()));
+static RETRIEVER: LazyLock<Arc<Retriever>> =
+    LazyLock::new(|| Arc::new(Retriever::new(shipped(), None).unwrap()));
 
 /// Runs a future of this crate; these futures never wait.
 fn ready<T>(future: impl Future<Output = T>) -> T {
@@ -58,10 +59,18 @@ impl Scene {
     /// Starts at `now` seconds with healthy readings for every service. Harm does not recede.
     fn new(now: i64) -> Self {
         let mut graph = ServiceGraph::default();
-        for (caller, callee) in [("web", "cart"), ("web", "search"), ("cart", "pricing"), ("pricing", "db"), ("search", "index")] {
+        for (caller, callee) in [
+            ("web", "cart"),
+            ("web", "search"),
+            ("cart", "pricing"),
+            ("pricing", "db"),
+            ("search", "index"),
+        ] {
             graph.observe_call(&id(caller), &id(callee), at(0), 10);
         }
-        let names = ["web", "cart", "search", "pricing", "db", "index", "mail", "billing"];
+        let names = [
+            "web", "cart", "search", "pricing", "db", "index", "mail", "billing",
+        ];
         for name in names {
             graph.observe_service(&id(name));
         }
@@ -75,7 +84,11 @@ impl Scene {
             reliability: Reliability::default(),
             post_mortems: Arc::default(),
         };
-        Self { anomalies: Vec::new(), context, agent: AgentKind::Sre }
+        Self {
+            anomalies: Vec::new(),
+            context,
+            agent: AgentKind::Sre,
+        }
     }
 
     /// Adds a symptom that lasts from `onset` until now.
@@ -100,7 +113,8 @@ impl Scene {
 
     /// Adds memory that is forecast to reach its limit.
     fn rises(self, service: &str, onset: i64) -> Self {
-        self.shows(service, Symptom::MemoryHigh, onset).newest(|a| a.detector = DetectorKind::Forecast)
+        self.shows(service, Symptom::MemoryHigh, onset)
+            .newest(|a| a.detector = DetectorKind::Forecast)
     }
 
     fn newest(mut self, change: impl FnOnce(&mut Anomaly)) -> Self {
@@ -109,7 +123,8 @@ impl Scene {
     }
 
     fn waits_for(self, caller: &str, callee: &str, onset: i64) -> Self {
-        self.shows(caller, Symptom::DependencyLatencyHigh, onset).newest(|a| a.peer = Some(id(callee)))
+        self.shows(caller, Symptom::DependencyLatencyHigh, onset)
+            .newest(|a| a.peer = Some(id(callee)))
     }
 
     fn reads(mut self, service: &str, change: impl FnOnce(&mut Readings)) -> Self {
@@ -161,11 +176,19 @@ impl Scene {
         let engine = EvidenceEngine::new(RETRIEVER.clone(), Settings::default());
         let incident = self.incident();
         let diagnosis = ready(engine.diagnose(&incident, &self.context)).unwrap();
-        assert_eq!(diagnosis, engine.diagnose_now(&incident, &self.context).unwrap(), "the same evidence, the same diagnosis");
+        assert_eq!(
+            diagnosis,
+            engine.diagnose_now(&incident, &self.context).unwrap(),
+            "the same evidence, the same diagnosis"
+        );
         assert!((0.0..=0.99).contains(&diagnosis.confidence));
         assert!(diagnosis.ranking.len() <= 5);
         let ids: std::collections::BTreeSet<_> = diagnosis.evidence.iter().map(|e| &e.id).collect();
-        assert_eq!(ids.len(), diagnosis.evidence.len(), "ids of evidence are unique");
+        assert_eq!(
+            ids.len(),
+            diagnosis.evidence.len(),
+            "ids of evidence are unique"
+        );
         diagnosis
     }
 
@@ -173,7 +196,10 @@ impl Scene {
         let diagnosis = self.diagnose();
         match diagnosis.verdict {
             Verdict::Abstained { why } => why,
-            verdict => panic!("expected an abstention, got {verdict:?}\n{}\n{:#?}", diagnosis.sentence, diagnosis.evidence),
+            verdict => panic!(
+                "expected an abstention, got {verdict:?}\n{}\n{:#?}",
+                diagnosis.sentence, diagnosis.evidence
+            ),
         }
     }
 }
@@ -190,7 +216,11 @@ fn healthy() -> Readings {
         request_rate: Some(100.0),
         request_rate_usual: Some(100.0),
         revision: Some((3, 2)),
-        receding: PeakRatios { errors: Some(1.0), latency: Some(1.0), request_rate: None },
+        receding: PeakRatios {
+            errors: Some(1.0),
+            latency: Some(1.0),
+            request_rate: None,
+        },
         ..Readings::default()
     }
 }

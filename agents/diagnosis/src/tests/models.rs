@@ -28,7 +28,12 @@ impl MockModel {
         name: &'static str,
         respond: impl Fn(&ModelRequest) -> Result<String, Unusable> + Send + Sync + 'static,
     ) -> Arc<Self> {
-        Arc::new(Self { name, respond: Box::new(respond), answers: AtomicBool::new(true), asked: Mutex::default() })
+        Arc::new(Self {
+            name,
+            respond: Box::new(respond),
+            answers: AtomicBool::new(true),
+            asked: Mutex::default(),
+        })
     }
 }
 
@@ -42,7 +47,12 @@ impl ModelClient for SharedModel {
     }
 
     fn begin(&self, key: &Digest, request: ModelRequest) {
-        self.0.asked.lock().unwrap().entry(key.clone()).or_insert(request);
+        self.0
+            .asked
+            .lock()
+            .unwrap()
+            .entry(key.clone())
+            .or_insert(request);
     }
 
     async fn collect(&self, key: &Digest, _: u64) -> Option<ModelReply> {
@@ -50,39 +60,92 @@ impl ModelClient for SharedModel {
             return None;
         }
         let request = self.0.asked.lock().unwrap()[key].clone();
-        Some(ModelReply { text: (self.0.respond)(&request), usage: Some(Usage { input_tokens: 1000, output_tokens: 100 }) })
+        Some(ModelReply {
+            text: (self.0.respond)(&request),
+            usage: Some(Usage {
+                input_tokens: 1000,
+                output_tokens: 100,
+            }),
+        })
     }
 }
 
-const PRICE: Price = Price { input: 3.0, output: 15.0 };
-const PLENTY: Caps = Caps { hour_micro_usd: 100_000_000, incident_micro_usd: 100_000_000 };
+const PRICE: Price = Price {
+    input: 3.0,
+    output: 15.0,
+};
+const PLENTY: Caps = Caps {
+    hour_micro_usd: 100_000_000,
+    incident_micro_usd: 100_000_000,
+};
 /// 1000 input tokens at 3 US dollars per million and 100 output tokens at 15.
 const CALL_USD: f64 = 0.0045;
 
-pub(super) fn engine(retriever: &Arc<Retriever>, models: &[&Arc<MockModel>], caps: Caps, settings: Settings) -> AdvisedEngine<SharedModel> {
-    let models = models.iter().map(|m| (SharedModel((*m).clone()), PRICE)).collect();
+pub(super) fn engine(
+    retriever: &Arc<Retriever>,
+    models: &[&Arc<MockModel>],
+    caps: Caps,
+    settings: Settings,
+) -> AdvisedEngine<SharedModel> {
+    let models = models
+        .iter()
+        .map(|m| (SharedModel((*m).clone()), PRICE))
+        .collect();
     AdvisedEngine::new(
         EvidenceEngine::new(retriever.clone(), settings),
-        Panel { models, output_tokens_max: 1000, caps, wait_ms: 0, compressor: None },
+        Panel {
+            models,
+            output_tokens_max: 1000,
+            caps,
+            wait_ms: 0,
+            compressor: None,
+        },
     )
 }
 
 pub(super) fn asked(scene: &Scene, models: &[&Arc<MockModel>]) -> Diagnosis {
-    ready(engine(&RETRIEVER, models, PLENTY, Settings::default()).diagnose(&scene.incident(), &scene.context)).unwrap()
+    ready(
+        engine(&RETRIEVER, models, PLENTY, Settings::default())
+            .diagnose(&scene.incident(), &scene.context),
+    )
+    .unwrap()
 }
 
 /// Returns an answer that cites everything in the request.
 pub(super) fn answer(request: &ModelRequest, cause: &str, service: &str, action: &str) -> String {
     let data: Value = serde_json::from_str(&request.data).unwrap();
-    let ids = |list: &str| data[list].as_array().unwrap().iter().map(|one| one["id"].clone()).collect::<Vec<_>>();
-    let name = |one: &&Value| one["name"].as_str().is_some_and(|name| name.ends_with(&format!("/{service}")));
-    let place = data["services"].as_array().unwrap().iter().find(name).map_or(json!("s1"), |one| one["id"].clone());
+    let ids = |list: &str| {
+        data[list]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|one| one["id"].clone())
+            .collect::<Vec<_>>()
+    };
+    let name = |one: &&Value| {
+        one["name"]
+            .as_str()
+            .is_some_and(|name| name.ends_with(&format!("/{service}")))
+    };
+    let place = data["services"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(name)
+        .map_or(json!("s1"), |one| one["id"].clone());
     let cited: Vec<_> = ids("evidence").into_iter().chain(ids("runbooks")).collect();
     json!({ "cause": cause, "service": place, "probability": 0.99, "citations": cited, "action": action }).to_string()
 }
 
-fn answering(name: &'static str, cause: &'static str, service: &'static str, action: &'static str) -> Arc<MockModel> {
-    MockModel::new(name, move |request| Ok(answer(request, cause, service, action)))
+fn answering(
+    name: &'static str,
+    cause: &'static str,
+    service: &'static str,
+    action: &'static str,
+) -> Arc<MockModel> {
+    MockModel::new(name, move |request| {
+        Ok(answer(request, cause, service, action))
+    })
 }
 
 fn scene() -> Scene {
@@ -92,24 +155,53 @@ fn scene() -> Scene {
 /// The engine names a bad deployment of pricing for [`scene`]. Here pricing
 /// was also killed for memory.
 fn ambiguous() -> Scene {
-    scene().shows("pricing", Symptom::OomKilled, 62).reads("pricing", |r| r.memory_working_set_max_bytes = Some(255.0 * MIB))
+    scene()
+        .shows("pricing", Symptom::OomKilled, 62)
+        .reads("pricing", |r| {
+            r.memory_working_set_max_bytes = Some(255.0 * MIB)
+        })
 }
 
 /// The new revision of pricing does not start. A bad deployment would also
 /// explain this, but less well.
 fn disputed() -> Scene {
-    scene().shows("pricing", Symptom::CrashLoop, 70).shows("pricing", Symptom::ReplicasUnavailable, 62)
+    scene().shows("pricing", Symptom::CrashLoop, 70).shows(
+        "pricing",
+        Symptom::ReplicasUnavailable,
+        62,
+    )
 }
 
 #[test]
 fn a_model_that_agrees_changes_nothing_but_the_record() {
     let model = answering("sage", "bad_deployment", "pricing", "rollback");
     let (alone, advised) = (scene().diagnose(), asked(&scene(), &[&model]));
-    assert_eq!((&advised.verdict, advised.confidence, &advised.documents), (&alone.verdict, alone.confidence, &alone.documents));
-    assert!(matches!(advised.verdict, Verdict::Cause { action: Some(_), .. }));
-    assert_eq!(advised.opinions[0].stance, Stance::Agrees, "{}", advised.sentence);
-    assert_eq!((advised.opinions[0].tokens, advised.reasoner.as_str()), (1100, "evidence, sage"));
-    assert!((advised.cost_usd - CALL_USD).abs() < 1e-12 && advised.sentence.contains("sage agrees"), "{}", advised.sentence);
+    assert_eq!(
+        (&advised.verdict, advised.confidence, &advised.documents),
+        (&alone.verdict, alone.confidence, &alone.documents)
+    );
+    assert!(matches!(
+        advised.verdict,
+        Verdict::Cause {
+            action: Some(_),
+            ..
+        }
+    ));
+    assert_eq!(
+        advised.opinions[0].stance,
+        Stance::Agrees,
+        "{}",
+        advised.sentence
+    );
+    assert_eq!(
+        (advised.opinions[0].tokens, advised.reasoner.as_str()),
+        (1100, "evidence, sage")
+    );
+    assert!(
+        (advised.cost_usd - CALL_USD).abs() < 1e-12 && advised.sentence.contains("sage agrees"),
+        "{}",
+        advised.sentence
+    );
 }
 
 #[test]
@@ -117,31 +209,77 @@ fn passages_are_shown_within_the_budget_and_still_support_the_answer() {
     const BUDGET: usize = 60;
     let shown = |compressor: Option<Compressor>| {
         let model = answering("sage", "bad_deployment", "pricing", "rollback");
-        let panel =
-            Panel { models: vec![(SharedModel(model.clone()), PRICE)], output_tokens_max: 1000, caps: PLENTY, wait_ms: 0, compressor };
-        let engine = AdvisedEngine::new(EvidenceEngine::new(RETRIEVER.clone(), Settings::default()), panel);
+        let panel = Panel {
+            models: vec![(SharedModel(model.clone()), PRICE)],
+            output_tokens_max: 1000,
+            caps: PLENTY,
+            wait_ms: 0,
+            compressor,
+        };
+        let engine = AdvisedEngine::new(
+            EvidenceEngine::new(RETRIEVER.clone(), Settings::default()),
+            panel,
+        );
         let diagnosis = ready(engine.diagnose(&scene().incident(), &scene().context)).unwrap();
-        assert_eq!(diagnosis.opinions[0].stance, Stance::Agrees, "{}", diagnosis.sentence);
+        assert_eq!(
+            diagnosis.opinions[0].stance,
+            Stance::Agrees,
+            "{}",
+            diagnosis.sentence
+        );
         let request = model.asked.lock().unwrap().values().next().unwrap().clone();
         let data: Value = serde_json::from_str(&request.data).unwrap();
-        let texts = data["runbooks"].as_array().unwrap().iter().map(|one| one["text"].as_str().unwrap().to_owned());
+        let texts = data["runbooks"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|one| one["text"].as_str().unwrap().to_owned());
         texts.map(|text| rough_tokens(&text)).sum::<usize>()
     };
-    let short = Compressor { target_tokens: BUDGET, count: Arc::new(rough_tokens) };
+    let short = Compressor {
+        target_tokens: BUDGET,
+        count: Arc::new(rough_tokens),
+    };
     let (whole, shortened) = (shown(None), shown(Some(short)));
-    assert!(whole > BUDGET && (1..=BUDGET).contains(&shortened), "{whole} to {shortened}");
+    assert!(
+        whole > BUDGET && (1..=BUDGET).contains(&shortened),
+        "{whole} to {shortened}"
+    );
 }
 
 #[test]
 fn models_get_identical_independent_requests() {
-    let (first, second) = (answering("first", "bad_deployment", "pricing", "rollback"), answering("second", "unknown", "pricing", "none"));
+    let (first, second) = (
+        answering("first", "bad_deployment", "pricing", "rollback"),
+        answering("second", "unknown", "pricing", "none"),
+    );
     let advised = asked(&scene(), &[&first, &second]);
-    let shown = |p: &MockModel| p.asked.lock().unwrap().values().cloned().collect::<Vec<_>>();
+    let shown = |p: &MockModel| {
+        p.asked
+            .lock()
+            .unwrap()
+            .values()
+            .cloned()
+            .collect::<Vec<_>>()
+    };
     assert_eq!(shown(&first), shown(&second));
     let data = shown(&second)[0].data.clone();
-    assert!(!data.contains("first") && !data.contains("ranks") && !data.contains("would not explain"), "{data}");
-    assert_eq!(advised.opinions.iter().map(|o| &o.stance).collect::<Vec<_>>(), [&Stance::Agrees, &Stance::Unknown]);
-    assert!(advised.confidence < scene().diagnose().confidence, "an unknown cause lowers the confidence");
+    assert!(
+        !data.contains("first") && !data.contains("ranks") && !data.contains("would not explain"),
+        "{data}"
+    );
+    assert_eq!(
+        advised
+            .opinions
+            .iter()
+            .map(|o| &o.stance)
+            .collect::<Vec<_>>(),
+        [&Stance::Agrees, &Stance::Unknown]
+    );
+    assert!(
+        advised.confidence < scene().diagnose().confidence,
+        "an unknown cause lowers the confidence"
+    );
 }
 
 /// The test tries every cause on every service.
@@ -149,19 +287,30 @@ fn models_get_identical_independent_requests() {
 fn dissent_lowers_the_confidence_and_agreement_never_raises_it() {
     let mut dissents = 0;
     for scene in [disputed(), ambiguous(), super::causes::memory_limit()] {
-        let alone = EvidenceEngine::new(RETRIEVER.clone(), Settings::default()).diagnose_now(&scene.incident(), &scene.context).unwrap();
+        let alone = EvidenceEngine::new(RETRIEVER.clone(), Settings::default())
+            .diagnose_now(&scene.incident(), &scene.context)
+            .unwrap();
         for cause in Cause::ALL {
             for service in ["pricing", "cart", "web", "db"] {
                 let one = answering("one", cause.as_str(), service, "none");
                 let two = answering("two", cause.as_str(), service, "none");
                 let (by_one, by_two) = (asked(&scene, &[&one]), asked(&scene, &[&one, &two]));
-                assert!(by_two.confidence <= by_one.confidence && by_one.confidence <= alone.confidence);
+                assert!(
+                    by_two.confidence <= by_one.confidence && by_one.confidence <= alone.confidence
+                );
                 let unused = matches!(by_one.opinions[0].stance, Stance::Unusable { .. });
-                assert!(!unused || by_one.verdict == alone.verdict, "an unusable answer has no effect");
+                assert!(
+                    !unused || by_one.verdict == alone.verdict,
+                    "an unusable answer has no effect"
+                );
                 if matches!(by_one.opinions[0].stance, Stance::Disagrees { .. }) {
                     dissents += 1;
                     assert!(by_one.confidence < alone.confidence);
-                    assert!(matches!(by_two.verdict, Verdict::Abstained { .. }), "two against one: {:?}", by_two.verdict);
+                    assert!(
+                        matches!(by_two.verdict, Verdict::Abstained { .. }),
+                        "two against one: {:?}",
+                        by_two.verdict
+                    );
                 }
             }
         }
@@ -185,16 +334,35 @@ fn every_kind_of_failure_leaves_the_built_in_answer_and_is_recorded() {
     ];
     for failure in failures {
         let respond = failure.clone();
-        let advised = asked(&scene(), &[&MockModel::new("m", move |_| Err(respond.clone()))]);
-        assert_eq!((&advised.verdict, advised.confidence), (&alone.verdict, alone.confidence), "{failure}");
-        assert_eq!(advised.opinions[0].stance, Stance::Unusable { why: failure.clone() });
-        assert!(advised.sentence.contains(&failure.to_string()) && advised.reasoner == "evidence", "{}", advised.sentence);
+        let advised = asked(
+            &scene(),
+            &[&MockModel::new("m", move |_| Err(respond.clone()))],
+        );
+        assert_eq!(
+            (&advised.verdict, advised.confidence),
+            (&alone.verdict, alone.confidence),
+            "{failure}"
+        );
+        assert_eq!(
+            advised.opinions[0].stance,
+            Stance::Unusable {
+                why: failure.clone()
+            }
+        );
+        assert!(
+            advised.sentence.contains(&failure.to_string()) && advised.reasoner == "evidence",
+            "{}",
+            advised.sentence
+        );
     }
 }
 
 #[test]
 fn rejects_invalid_answers() {
-    let good = |request: &ModelRequest| serde_json::from_str::<Value>(&answer(request, "bad_deployment", "pricing", "rollback")).unwrap();
+    let good = |request: &ModelRequest| {
+        serde_json::from_str::<Value>(&answer(request, "bad_deployment", "pricing", "rollback"))
+            .unwrap()
+    };
     let with = |key: &'static str, value: Value| {
         asked(
             &scene(),
@@ -231,17 +399,38 @@ fn rejects_invalid_answers() {
         assert_eq!(kind(&diagnosis), expected, "{key}: {value}");
         assert_eq!(diagnosis.verdict, scene().diagnose().verdict);
     }
-    for text in ["", "no JSON", "[]", "null", "{}", "{\"cause\": \"bad_deployment\"", "```json\n{}\n```", "{\"cause\": NaN}"] {
-        assert_eq!(kind(&asked(&scene(), &[&MockModel::new("m", move |_| Ok(text.to_owned()))])), "malformed", "{text}");
+    for text in [
+        "",
+        "no JSON",
+        "[]",
+        "null",
+        "{}",
+        "{\"cause\": \"bad_deployment\"",
+        "```json\n{}\n```",
+        "{\"cause\": NaN}",
+    ] {
+        assert_eq!(
+            kind(&asked(
+                &scene(),
+                &[&MockModel::new("m", move |_| Ok(text.to_owned()))]
+            )),
+            "malformed",
+            "{text}"
+        );
     }
-    let long = asked(&scene(), &[&MockModel::new("m", |_| Ok("x".repeat(100_000)))]);
+    let long = asked(
+        &scene(),
+        &[&MockModel::new("m", |_| Ok("x".repeat(100_000)))],
+    );
     assert_eq!(kind(&long), "too_long");
 }
 
 #[test]
 fn an_action_needs_a_cited_runbook_that_supports_it() {
     let uncited = MockModel::new("m", |request| {
-        let mut value: Value = serde_json::from_str(&answer(request, "bad_deployment", "pricing", "rollback")).unwrap();
+        let mut value: Value =
+            serde_json::from_str(&answer(request, "bad_deployment", "pricing", "rollback"))
+                .unwrap();
         let cited = value["citations"].as_array_mut().unwrap();
         cited.retain(|id| id.as_str().is_some_and(|id| id.starts_with('e')));
         Ok(value.to_string())
@@ -262,14 +451,27 @@ fn waits_for_models_and_asks_once() {
     model.answers.store(false, Ordering::SeqCst);
     for _ in 0..3 {
         let waiting = look();
-        assert_eq!(waiting.verdict, Verdict::Abstained { why: Abstention::AwaitingOpinion });
+        assert_eq!(
+            waiting.verdict,
+            Verdict::Abstained {
+                why: Abstention::AwaitingOpinion
+            }
+        );
         assert_eq!(waiting.opinions[0].stance, Stance::Pending);
-        assert!(!waiting.sentence.contains("I propose"), "{}", waiting.sentence);
+        assert!(
+            !waiting.sentence.contains("I propose"),
+            "{}",
+            waiting.sentence
+        );
     }
     model.answers.store(true, Ordering::SeqCst);
     assert_eq!(look().verdict, scene.diagnose().verdict);
     let last = look();
-    assert_eq!(model.asked.lock().unwrap().len(), 1, "one question for one incident that does not change");
+    assert_eq!(
+        model.asked.lock().unwrap().len(),
+        1,
+        "one question for one incident that does not change"
+    );
     assert!((last.cost_usd - CALL_USD).abs() < 1e-12, "and one bill");
 }
 
@@ -285,9 +487,24 @@ fn enforces_and_reports_spending_limits() {
             other => panic!("{other:?}"),
         }
     };
-    assert_eq!(spent(Caps { hour_micro_usd: 1000, ..PLENTY }), Unusable::HourSpent);
-    assert_eq!(spent(Caps { incident_micro_usd: 1000, ..PLENTY }), Unusable::IncidentSpent);
-    assert!(model.asked.lock().unwrap().is_empty(), "no request is sent beyond the limit");
+    assert_eq!(
+        spent(Caps {
+            hour_micro_usd: 1000,
+            ..PLENTY
+        }),
+        Unusable::HourSpent
+    );
+    assert_eq!(
+        spent(Caps {
+            incident_micro_usd: 1000,
+            ..PLENTY
+        }),
+        Unusable::IncidentSpent
+    );
+    assert!(
+        model.asked.lock().unwrap().is_empty(),
+        "no request is sent beyond the limit"
+    );
 }
 
 #[test]
@@ -295,32 +512,54 @@ fn backs_off_from_failing_server() {
     let model = MockModel::new("m", |_| Err(Unusable::TimedOut));
     let engine = engine(&RETRIEVER, &[&model], PLENTY, Settings::default());
     let look = |id: usize, now: i64| {
-        let scene = Scene::new(now).rollout("pricing", now - 70).shows("pricing", Symptom::ErrorRateHigh, now - 60).shows(
-            "cart",
-            Symptom::ErrorRateHigh,
-            now - 55,
-        );
-        let incident = Incident { id: format!("inc-{id}").into(), ..scene.incident() };
+        let scene = Scene::new(now)
+            .rollout("pricing", now - 70)
+            .shows("pricing", Symptom::ErrorRateHigh, now - 60)
+            .shows("cart", Symptom::ErrorRateHigh, now - 55);
+        let incident = Incident {
+            id: format!("inc-{id}").into(),
+            ..scene.incident()
+        };
         ready(engine.diagnose(&incident, &scene.context)).unwrap()
     };
     for id in 0..5 {
         let diagnosis = look(id, 120);
-        assert!(matches!(diagnosis.verdict, Verdict::Cause { .. }), "{}", diagnosis.sentence);
+        assert!(
+            matches!(diagnosis.verdict, Verdict::Cause { .. }),
+            "{}",
+            diagnosis.sentence
+        );
     }
     assert_eq!(model.asked.lock().unwrap().len(), 3);
     look(5, 200);
-    assert_eq!(model.asked.lock().unwrap().len(), 4, "after a minute it is tried again");
+    assert_eq!(
+        model.asked.lock().unwrap().len(),
+        4,
+        "after a minute it is tried again"
+    );
 }
 
 #[test]
 fn model_suggestion_causes_no_action() {
-    let faint = Scene::new(120).shows("pricing", Symptom::ErrorRateHigh, 60).shows("pricing", Symptom::ErrorLogsHigh, 60);
-    assert!(matches!(faint.diagnose().verdict, Verdict::Abstained { .. }));
+    let faint = Scene::new(120)
+        .shows("pricing", Symptom::ErrorRateHigh, 60)
+        .shows("pricing", Symptom::ErrorLogsHigh, 60);
+    assert!(matches!(
+        faint.diagnose().verdict,
+        Verdict::Abstained { .. }
+    ));
     for cause in Cause::ALL {
         for service in ["pricing", "cart"] {
-            let (one, two) = (answering("one", cause.as_str(), service, "none"), answering("two", cause.as_str(), service, "none"));
+            let (one, two) = (
+                answering("one", cause.as_str(), service, "none"),
+                answering("two", cause.as_str(), service, "none"),
+            );
             let advised = asked(&faint, &[&one, &two]);
-            assert!(matches!(advised.verdict, Verdict::Abstained { .. }), "{cause} on {service}: {:?}", advised.verdict);
+            assert!(
+                matches!(advised.verdict, Verdict::Abstained { .. }),
+                "{cause} on {service}: {:?}",
+                advised.verdict
+            );
         }
     }
 }
@@ -336,42 +575,101 @@ fn skips_models_for_self_healing_incident() {
 
 #[test]
 fn no_planted_secret_is_in_what_a_model_is_sent() {
-    let planted = ["hunter2", "AKIAQYLPMN5HHHFPZAM2", "jane.doe@example.com", "4111 1111 1111 1111", "203.0.113.7", "q1w2e3r4t5y6"];
+    let planted = [
+        "hunter2",
+        "AKIAQYLPMN5HHHFPZAM2",
+        "jane.doe@example.com",
+        "4111 1111 1111 1111",
+        "203.0.113.7",
+        "q1w2e3r4t5y6",
+    ];
     let mut scene = scene()
-        .newest(|a| a.series = "log of login: password=hunter2 for jane.doe@example.com from 203.0.113.7".into())
+        .newest(|a| {
+            a.series =
+                "log of login: password=hunter2 for jane.doe@example.com from 203.0.113.7".into()
+        })
         .shows("pricing", Symptom::SecurityFinding, 70)
-        .newest(|a| a.object = Some("curl -H 'Authorization: Bearer q1w2e3r4t5y6' with AKIAQYLPMN5HHHFPZAM2".into()));
+        .newest(|a| {
+            a.object = Some(
+                "curl -H 'Authorization: Bearer q1w2e3r4t5y6' with AKIAQYLPMN5HHHFPZAM2".into(),
+            )
+        });
     scene.context.changes[0].what = "revision 4 (pay with 4111 1111 1111 1111) rolled out".into();
     let leak = Document {
         id: "leak".into(),
         title: "Errors after a rollout (password: hunter2)".into(),
         cause: Some(Cause::BadDeployment),
         remedies: vec![picket_core::action::RemediationKind::Rollback],
-        text: "## Bad deployment\nRoll back a bad deployment after errors. postgres://ops:hunter2@db/orders, jane.doe@example.com".into(),
+        text: "## Bad deployment\nRoll back a bad deployment after errors. \
+               postgres://ops:hunter2@db/orders, jane.doe@example.com"
+            .into(),
     };
-    let retriever = Arc::new(Retriever::new(shipped().into_iter().chain([leak]).collect(), None).unwrap());
+    let retriever =
+        Arc::new(Retriever::new(shipped().into_iter().chain([leak]).collect(), None).unwrap());
     let model = answering("m", "bad_deployment", "pricing", "rollback");
-    ready(engine(&retriever, &[&model], PLENTY, Settings::default()).diagnose(&scene.incident(), &scene.context)).unwrap();
-    let sent = model.asked.lock().unwrap().values().map(|r| format!("{}{}{}", r.instructions, r.data, r.schema)).collect::<String>();
+    ready(
+        engine(&retriever, &[&model], PLENTY, Settings::default())
+            .diagnose(&scene.incident(), &scene.context),
+    )
+    .unwrap();
+    let sent = model
+        .asked
+        .lock()
+        .unwrap()
+        .values()
+        .map(|r| format!("{}{}{}", r.instructions, r.data, r.schema))
+        .collect::<String>();
     for secret in planted {
         assert!(!sent.contains(secret), "{secret} is in {sent}");
     }
-    assert!(sent.contains("[redacted: ") && sent.contains("east/shop/pricing") && sent.contains("[redacted: card]"), "{sent}");
+    assert!(
+        sent.contains("[redacted: ")
+            && sent.contains("east/shop/pricing")
+            && sent.contains("[redacted: card]"),
+        "{sent}"
+    );
 }
 
 #[test]
 fn strong_rival_blocks_cause_at_any_threshold() {
-    let low = Settings { min_confidence: 0.5, min_confidence_irreversible: 0.5, ..Settings::default() };
+    let low = Settings {
+        min_confidence: 0.5,
+        min_confidence_irreversible: 0.5,
+        ..Settings::default()
+    };
     let engine = EvidenceEngine::new(RETRIEVER.clone(), low);
     let mut rivalled = 0;
-    for scene in [scene(), ambiguous(), ambiguous().rises("pricing", 10), super::causes::memory_limit().rollout("cart", 20)] {
+    for scene in [
+        scene(),
+        ambiguous(),
+        ambiguous().rises("pricing", 10),
+        super::causes::memory_limit().rollout("cart", 20),
+    ] {
         let incident = scene.incident();
-        let weighed = crate::reason::weigh(&incident, &scene.context, &crate::rank(&incident, &scene.context));
-        if let Verdict::Cause { cause, service, .. } = &engine.diagnose_now(&incident, &scene.context).unwrap().verdict {
-            let named = weighed.iter().find(|w| w.cause == *cause && &w.service == service).unwrap();
-            assert!(named.rival.is_none_or(|(_, share)| share < 0.25), "{named:?}");
+        let weighed = crate::reason::weigh(
+            &incident,
+            &scene.context,
+            &crate::rank(&incident, &scene.context),
+        );
+        if let Verdict::Cause { cause, service, .. } = &engine
+            .diagnose_now(&incident, &scene.context)
+            .unwrap()
+            .verdict
+        {
+            let named = weighed
+                .iter()
+                .find(|w| w.cause == *cause && &w.service == service)
+                .unwrap();
+            assert!(
+                named.rival.is_none_or(|(_, share)| share < 0.25),
+                "{named:?}"
+            );
         }
-        rivalled += usize::from(weighed.iter().any(|w| w.probability >= 0.5 && w.rival.is_some_and(|(_, share)| share >= 0.25)));
+        rivalled += usize::from(
+            weighed
+                .iter()
+                .any(|w| w.probability >= 0.5 && w.rival.is_some_and(|(_, share)| share >= 0.25)),
+        );
     }
     assert!(rivalled > 0, "in no scene does a likely cause have a rival");
 }
@@ -379,11 +677,28 @@ fn strong_rival_blocks_cause_at_any_threshold() {
 #[test]
 fn models_do_not_make_a_quarantine_of_one_warning() {
     let warned = |score: f64| {
-        let scene = Scene::new(120).agent(AgentKind::SecOps).shows("mail", Symptom::SecurityFinding, 110).newest(|a| a.score = score);
-        let (first, second) =
-            (answering("a", "suspicious_workload", "mail", "quarantine"), answering("b", "suspicious_workload", "mail", "quarantine"));
+        let scene = Scene::new(120)
+            .agent(AgentKind::SecOps)
+            .shows("mail", Symptom::SecurityFinding, 110)
+            .newest(|a| a.score = score);
+        let (first, second) = (
+            answering("a", "suspicious_workload", "mail", "quarantine"),
+            answering("b", "suspicious_workload", "mail", "quarantine"),
+        );
         asked(&scene, &[&first, &second]).verdict
     };
-    assert!(matches!(warned(10.0), Verdict::Cause { action: Some(_), .. }));
-    assert!(!matches!(warned(4.0), Verdict::Cause { action: Some(_), .. }));
+    assert!(matches!(
+        warned(10.0),
+        Verdict::Cause {
+            action: Some(_),
+            ..
+        }
+    ));
+    assert!(!matches!(
+        warned(4.0),
+        Verdict::Cause {
+            action: Some(_),
+            ..
+        }
+    ));
 }

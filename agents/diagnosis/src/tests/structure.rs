@@ -11,14 +11,35 @@ use picket_core::knowledge::{Document, Passage};
 use proptest::prelude::*;
 
 pub(super) fn scene() -> Scene {
-    Scene::new(120).rollout("pricing", 50).shows("pricing", Symptom::ErrorRateHigh, 60).shows("cart", Symptom::ErrorRateHigh, 65)
+    Scene::new(120)
+        .rollout("pricing", 50)
+        .shows("pricing", Symptom::ErrorRateHigh, 60)
+        .shows("cart", Symptom::ErrorRateHigh, 65)
 }
 
 fn evidence() -> Vec<Evidence> {
     vec![
-        Evidence { id: "e1".into(), source: EvidenceSource::Anomaly, text: "errors".into(), weight: 2.0, at: at(60) },
-        Evidence { id: "e2".into(), source: EvidenceSource::Graph, text: "place".into(), weight: 1.0, at: at(60) },
-        Evidence { id: "e3".into(), source: EvidenceSource::Anomaly, text: "against".into(), weight: -1.0, at: at(60) },
+        Evidence {
+            id: "e1".into(),
+            source: EvidenceSource::Anomaly,
+            text: "errors".into(),
+            weight: 2.0,
+            at: at(60),
+        },
+        Evidence {
+            id: "e2".into(),
+            source: EvidenceSource::Graph,
+            text: "place".into(),
+            weight: 1.0,
+            at: at(60),
+        },
+        Evidence {
+            id: "e3".into(),
+            source: EvidenceSource::Anomaly,
+            text: "against".into(),
+            weight: -1.0,
+            at: at(60),
+        },
     ]
 }
 
@@ -35,29 +56,57 @@ fn hypothesis_of(cause: Cause, service: &str, citations: &[&str]) -> Hypothesis 
 }
 
 fn rollback(service: &str) -> Action {
-    Action { service: id(service), remediation: Remediation::Rollback { to_revision: 3 } }
+    Action {
+        service: id(service),
+        remediation: Remediation::Rollback { to_revision: 3 },
+    }
 }
 
 fn passages() -> Vec<Passage> {
-    RETRIEVER.search("bad deployment rollback errors after a rollout", 8).unwrap()
+    RETRIEVER
+        .search("bad deployment rollback errors after a rollout", 8)
+        .unwrap()
 }
 
-fn check(scene: &Scene, hypothesis: &Hypothesis, action: Option<&Action>, passages: &[Passage]) -> Result<Vec<DocumentId>, Rejection> {
-    validate(hypothesis, action, &evidence(), passages, &scene.incident(), &scene.context)
+fn check(
+    scene: &Scene,
+    hypothesis: &Hypothesis,
+    action: Option<&Action>,
+    passages: &[Passage],
+) -> Result<Vec<DocumentId>, Rejection> {
+    validate(
+        hypothesis,
+        action,
+        &evidence(),
+        passages,
+        &scene.incident(),
+        &scene.context,
+    )
 }
 
 fn contradicted(result: Result<Vec<DocumentId>, Rejection>, says: &str) {
     match result {
-        Err(Rejection::Contradicted(why)) => assert!(why.contains(says), "`{why}` does not say `{says}`"),
+        Err(Rejection::Contradicted(why)) => {
+            assert!(why.contains(says), "`{why}` does not say `{says}`")
+        }
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
 fn a_sound_hypothesis_passes_with_its_runbooks() {
-    let documents =
-        check(&scene(), &hypothesis_of(Cause::BadDeployment, "pricing", &["e1", "e2"]), Some(&rollback("pricing")), &passages()).unwrap();
-    assert!(documents.contains(&"bad-deployment".into()) || documents.contains(&"rollback-safely".into()), "{documents:?}");
+    let documents = check(
+        &scene(),
+        &hypothesis_of(Cause::BadDeployment, "pricing", &["e1", "e2"]),
+        Some(&rollback("pricing")),
+        &passages(),
+    )
+    .unwrap();
+    assert!(
+        documents.contains(&"bad-deployment".into())
+            || documents.contains(&"rollback-safely".into()),
+        "{documents:?}"
+    );
 }
 
 #[test]
@@ -66,46 +115,116 @@ fn an_uncited_hypothesis_is_discarded() {
     // evidence against the cause.
     for citations in [&[][..], &["e1", "e9"], &["e2"], &["e3"]] {
         assert_eq!(
-            check(&scene(), &hypothesis_of(Cause::BadDeployment, "pricing", citations), None, &passages()),
+            check(
+                &scene(),
+                &hypothesis_of(Cause::BadDeployment, "pricing", citations),
+                None,
+                &passages()
+            ),
             Err(Rejection::Uncited),
             "{citations:?}"
         );
     }
-    let nothing = Hypothesis { cause: None, ..hypothesis_of(Cause::BadDeployment, "pricing", &["e1"]) };
-    assert_eq!(check(&scene(), &nothing, None, &passages()), Err(Rejection::NoCause));
+    let nothing = Hypothesis {
+        cause: None,
+        ..hypothesis_of(Cause::BadDeployment, "pricing", &["e1"])
+    };
+    assert_eq!(
+        check(&scene(), &nothing, None, &passages()),
+        Err(Rejection::NoCause)
+    );
 }
 
 #[test]
 fn the_structure_can_contradict() {
     let cite = &["e1"][..];
-    let elsewhere = Action { service: id("cart"), ..rollback("pricing") };
-    let wrong_kind = Action { service: id("pricing"), remediation: Remediation::RolloutRestart };
+    let elsewhere = Action {
+        service: id("cart"),
+        ..rollback("pricing")
+    };
+    let wrong_kind = Action {
+        service: id("pricing"),
+        remediation: Remediation::RolloutRestart,
+    };
     let bad = hypothesis_of(Cause::BadDeployment, "pricing", cite);
-    contradicted(check(&scene(), &bad, Some(&elsewhere), &passages()), "the action is on");
-    contradicted(check(&scene(), &bad, Some(&wrong_kind), &passages()), "is no remedy for bad_deployment");
-    contradicted(check(&scene(), &bad, Some(&rollback("pricing")), &[]), "no runbook");
-    contradicted(check(&scene(), &hypothesis_of(Cause::BadDeployment, "mail", cite), None, &passages()), "not part of the incident");
     contradicted(
-        check(&scene(), &hypothesis_of(Cause::BadDeployment, "cart", cite), None, &passages()),
+        check(&scene(), &bad, Some(&elsewhere), &passages()),
+        "the action is on",
+    );
+    contradicted(
+        check(&scene(), &bad, Some(&wrong_kind), &passages()),
+        "is no remedy for bad_deployment",
+    );
+    contradicted(
+        check(&scene(), &bad, Some(&rollback("pricing")), &[]),
+        "no runbook",
+    );
+    contradicted(
+        check(
+            &scene(),
+            &hypothesis_of(Cause::BadDeployment, "mail", cite),
+            None,
+            &passages(),
+        ),
+        "not part of the incident",
+    );
+    contradicted(
+        check(
+            &scene(),
+            &hypothesis_of(Cause::BadDeployment, "cart", cite),
+            None,
+            &passages(),
+        ),
         "needs evidence that is missing: no rollout of cart",
     );
     contradicted(
-        check(&scene(), &hypothesis_of(Cause::StuckProcess, "pricing", cite), None, &passages()),
+        check(
+            &scene(),
+            &hypothesis_of(Cause::StuckProcess, "pricing", cite),
+            None,
+            &passages(),
+        ),
         "needs evidence that is missing",
     );
-    contradicted(check(&scene(), &Hypothesis { probability: f64::NAN, ..bad }, None, &passages()), "not a number");
+    contradicted(
+        check(
+            &scene(),
+            &Hypothesis {
+                probability: f64::NAN,
+                ..bad
+            },
+            None,
+            &passages(),
+        ),
+        "not a number",
+    );
 }
 
 #[test]
 fn an_effect_does_not_come_before_its_cause() {
-    let late =
-        Scene::new(400).rollout("pricing", 290).shows("cart", Symptom::ErrorRateHigh, 60).shows("pricing", Symptom::ErrorRateHigh, 300);
+    let late = Scene::new(400)
+        .rollout("pricing", 290)
+        .shows("cart", Symptom::ErrorRateHigh, 60)
+        .shows("pricing", Symptom::ErrorRateHigh, 300);
     contradicted(
-        check(&late, &hypothesis_of(Cause::BadDeployment, "pricing", &["e1"]), None, &passages()),
+        check(
+            &late,
+            &hypothesis_of(Cause::BadDeployment, "pricing", &["e1"]),
+            None,
+            &passages(),
+        ),
         "an effect does not come first",
     );
     let why = late.abstains();
-    assert!(matches!(why, Abstention::Contradicted { .. } | Abstention::LowConfidence { .. } | Abstention::UnknownCause), "{why:?}");
+    assert!(
+        matches!(
+            why,
+            Abstention::Contradicted { .. }
+                | Abstention::LowConfidence { .. }
+                | Abstention::UnknownCause
+        ),
+        "{why:?}"
+    );
 }
 
 #[test]
@@ -117,9 +236,14 @@ fn without_a_runbook_for_the_remedy_the_engine_abstains() {
         remedies: Vec::new(),
         text: "Look.".into(),
     };
-    let engine = EvidenceEngine::new(Arc::new(Retriever::new(vec![other], None).unwrap()), Settings::default());
+    let engine = EvidenceEngine::new(
+        Arc::new(Retriever::new(vec![other], None).unwrap()),
+        Settings::default(),
+    );
     let scene = scene();
-    let diagnosis = engine.diagnose_now(&scene.incident(), &scene.context).unwrap();
+    let diagnosis = engine
+        .diagnose_now(&scene.incident(), &scene.context)
+        .unwrap();
     assert!(
         matches!(diagnosis.verdict, Verdict::Abstained { why: Abstention::Contradicted { ref why } } if why.contains("no runbook")),
         "{diagnosis:?}"
@@ -139,8 +263,22 @@ fn the_rank_goes_from_callers_to_callees() {
     assert!((ranked[0].score - 1.0).abs() < 1e-9 && !ranked[0].reasons.is_empty());
     assert_eq!(ranked.last().unwrap().service, id("web"));
     let changed = scene.rollout("cart", 55);
-    let score = |name| rank(&changed.incident(), &changed.context).into_iter().find(|r| r.service == id(name)).unwrap().score;
-    assert!(score("cart") > ranked.iter().find(|r| r.service == id("cart")).unwrap().score, "a change before its first symptom raises it");
+    let score = |name| {
+        rank(&changed.incident(), &changed.context)
+            .into_iter()
+            .find(|r| r.service == id(name))
+            .unwrap()
+            .score
+    };
+    assert!(
+        score("cart")
+            > ranked
+                .iter()
+                .find(|r| r.service == id("cart"))
+                .unwrap()
+                .score,
+        "a change before its first symptom raises it"
+    );
 }
 
 const SYMPTOMS: [Symptom; 14] = [

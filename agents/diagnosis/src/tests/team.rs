@@ -8,44 +8,70 @@ use picket_core::diagnosis::Diagnosis;
 use picket_core::knowledge::Document;
 use std::sync::Arc;
 
-/// A library that returns its only document for each query. A person confirmed what it supports if `is_confirmed`.
+/// A library that returns its only document for each query. A person confirmed what it supports if
+/// `is_confirmed`.
 struct Library {
     is_confirmed: bool,
 }
 
 impl TeamLibrary for Library {
     fn find(&self, _: &str, _: Option<&ShortVector>) -> Vec<FoundPassage> {
-        let text = "# Container killed for memory\nIf a container was OOMKilled, ask Ann, then increase the memory limit.\n";
+        let text = "# Container killed for memory\nIf a container was OOMKilled, ask Ann, then \
+                    increase the memory limit.\n";
         let mut passage = read("oom", text).unwrap().passages.remove(0);
         if !self.is_confirmed {
             (passage.cause, passage.remedies) = (None, Vec::new());
         }
-        vec![FoundPassage { document: "team/oom".into(), title: "Ask Ann".into(), passage }]
+        vec![FoundPassage {
+            document: "team/oom".into(),
+            title: "Ask Ann".into(),
+            passage,
+        }]
     }
 }
 
 fn diagnose(documents: Vec<Document>, scene: &Scene, is_confirmed: bool) -> Diagnosis {
-    let retriever = Retriever::new(documents, None).unwrap().with_team(Arc::new(Library { is_confirmed }));
-    EvidenceEngine::new(Arc::new(retriever), Settings::default()).diagnose_now(&scene.incident(), &scene.context).unwrap()
+    let retriever = Retriever::new(documents, None)
+        .unwrap()
+        .with_team(Arc::new(Library { is_confirmed }));
+    EvidenceEngine::new(Arc::new(retriever), Settings::default())
+        .diagnose_now(&scene.incident(), &scene.context)
+        .unwrap()
 }
 
 fn is_cited(diagnosis: &Diagnosis) -> bool {
-    diagnosis.evidence.iter().any(|evidence| evidence.text.starts_with("Ask Ann, "))
+    diagnosis
+        .evidence
+        .iter()
+        .any(|evidence| evidence.text.starts_with("Ask Ann, "))
 }
 
 #[test]
 fn a_runbook_of_the_team_is_cited_beside_the_built_in_ones_about_the_cause() {
     let killed = diagnose(shipped(), &memory_limit(), false);
     assert!(is_cited(&killed), "{killed:?}");
-    let filling = diagnose(shipped(), &Scene::new(600).shows("cart", Symptom::DiskFilling, 540), false);
+    let filling = diagnose(
+        shipped(),
+        &Scene::new(600).shows("cart", Symptom::DiskFilling, 540),
+        false,
+    );
     assert!(!is_cited(&filling), "{filling:?}");
 }
 
 #[test]
 fn a_runbook_of_the_team_supports_an_action_once_confirmed() {
-    let others: Vec<_> = shipped().into_iter().filter(|document| document.cause != Some(Cause::MemoryLimitTooLow)).collect();
+    let others: Vec<_> = shipped()
+        .into_iter()
+        .filter(|document| document.cause != Some(Cause::MemoryLimitTooLow))
+        .collect();
     let unconfirmed = diagnose(others.clone(), &memory_limit(), false);
-    assert!(is_cited(&unconfirmed) && unconfirmed.documents.is_empty(), "{unconfirmed:?}");
+    assert!(
+        is_cited(&unconfirmed) && unconfirmed.documents.is_empty(),
+        "{unconfirmed:?}"
+    );
     let confirmed = diagnose(others, &memory_limit(), true);
-    assert!(is_cited(&confirmed) && confirmed.documents == ["team/oom".into()], "{confirmed:?}");
+    assert!(
+        is_cited(&confirmed) && confirmed.documents == ["team/oom".into()],
+        "{confirmed:?}"
+    );
 }

@@ -24,13 +24,30 @@ struct Workload {
 impl Workload {
     fn new(served: Option<u64>) -> Self {
         let detector = Detector::new(DetectionSettings::default());
-        Self { detector, now: START, served, read: (2, 2), replicas: Some(2) }
+        Self {
+            detector,
+            now: START,
+            served,
+            read: (2, 2),
+            replicas: Some(2),
+        }
     }
 
     fn report(&mut self, pod: usize, name: &str, value: MetricValue) {
-        let resource = Resource { service: service(), pod: Some(format!("dns-{pod}")), ..Resource::default() };
+        let resource = Resource {
+            service: service(),
+            pod: Some(format!("dns-{pod}")),
+            ..Resource::default()
+        };
         let (unit, attributes) = (String::new(), BTreeMap::new());
-        self.detector.observe(&Signal::Metric(MetricPoint { resource, name: name.to_owned(), unit, attributes, at: self.now, value }));
+        self.detector.observe(&Signal::Metric(MetricPoint {
+            resource,
+            name: name.to_owned(),
+            unit,
+            attributes,
+            at: self.now,
+            value,
+        }));
     }
 
     /// Lets the given number of days pass and returns the findings at their end.
@@ -49,13 +66,20 @@ impl Workload {
                     self.report(pod, "container.memory.working_set", gauge(20e6));
                 }
                 if let Some(served) = self.served {
-                    let value =
-                        MetricValue::Sum { value: served as f64, monotonic: true, temporality: Temporality::Cumulative, start: START };
+                    let value = MetricValue::Sum {
+                        value: served as f64,
+                        monotonic: true,
+                        temporality: Temporality::Cumulative,
+                        start: START,
+                    };
                     self.report(pod, "http.server.request.duration", value);
                 }
             }
             self.detector.tick(self.now);
-            let readings = Readings { replicas_desired: self.replicas, ..Readings::default() };
+            let readings = Readings {
+                replicas_desired: self.replicas,
+                ..Readings::default()
+            };
             found = findings(&mut self.detector, &service(), &readings, self.now);
         }
         found
@@ -69,14 +93,30 @@ fn service() -> ServiceId {
 /// Returns for each finding the symptom, the whole days observed, the days needed, and
 /// whether picket may act on it.
 fn summarise(found: &[Anomaly]) -> Vec<(Symptom, f64, f64, bool)> {
-    found.iter().map(|a| (a.symptom, a.value.floor(), a.expected.ceil(), a.is_established())).collect()
+    found
+        .iter()
+        .map(|a| {
+            (
+                a.symptom,
+                a.value.floor(),
+                a.expected.ceil(),
+                a.is_established(),
+            )
+        })
+        .collect()
 }
 
 #[test]
 fn service_without_request_metrics_is_never_idle() {
     let mut silent = Workload::new(None);
     for day in 1..=20 {
-        assert!(silent.after_days(1.0).iter().all(|a| a.symptom != Symptom::Idle), "day {day}");
+        assert!(
+            silent
+                .after_days(1.0)
+                .iter()
+                .all(|a| a.symptom != Symptom::Idle),
+            "day {day}"
+        );
     }
 }
 
@@ -84,13 +124,30 @@ fn service_without_request_metrics_is_never_idle() {
 fn idle_finding_is_actionable_after_two_weeks() {
     let mut quiet = Workload::new(Some(7));
     assert_eq!(summarise(&quiet.after_days(0.9)), []);
-    assert_eq!(summarise(&quiet.after_days(2.6)), [(Symptom::Idle, 3.0, 14.0, false)]);
-    assert_eq!(summarise(&quiet.after_days(10.4)), [(Symptom::Idle, 13.0, 14.0, false)]);
-    assert_eq!(summarise(&quiet.after_days(0.2)), [(Symptom::Idle, 14.0, 14.0, true)]);
+    assert_eq!(
+        summarise(&quiet.after_days(2.6)),
+        [(Symptom::Idle, 3.0, 14.0, false)]
+    );
+    assert_eq!(
+        summarise(&quiet.after_days(10.4)),
+        [(Symptom::Idle, 13.0, 14.0, false)]
+    );
+    assert_eq!(
+        summarise(&quiet.after_days(0.2)),
+        [(Symptom::Idle, 14.0, 14.0, true)]
+    );
     quiet.replicas = None;
-    assert_eq!(summarise(&quiet.after_days(0.1)), [], "the desired replica count is unknown");
+    assert_eq!(
+        summarise(&quiet.after_days(0.1)),
+        [],
+        "the desired replica count is unknown"
+    );
     quiet.replicas = Some(3);
-    assert_eq!(summarise(&quiet.after_days(0.1)), [], "one of three pods does not report");
+    assert_eq!(
+        summarise(&quiet.after_days(0.1)),
+        [],
+        "one of three pods does not report"
+    );
 }
 
 #[test]
@@ -98,9 +155,19 @@ fn idle_needs_three_times_longest_pause() {
     let mut monthly = Workload::new(Some(7));
     monthly.after_days(10.0);
     monthly.served = Some(8);
-    assert_eq!(summarise(&monthly.after_days(9.0)), [], "it has paused for longer before");
-    assert_eq!(summarise(&monthly.after_days(16.0)), [(Symptom::Idle, 24.0, 30.0, false)]);
-    assert_eq!(summarise(&monthly.after_days(6.0)), [(Symptom::Idle, 30.0, 30.0, true)]);
+    assert_eq!(
+        summarise(&monthly.after_days(9.0)),
+        [],
+        "it has paused for longer before"
+    );
+    assert_eq!(
+        summarise(&monthly.after_days(16.0)),
+        [(Symptom::Idle, 24.0, 30.0, false)]
+    );
+    assert_eq!(
+        summarise(&monthly.after_days(6.0)),
+        [(Symptom::Idle, 30.0, 30.0, true)]
+    );
 }
 
 #[test]
@@ -108,10 +175,18 @@ fn rightsizing_needs_a_day_of_usage_from_every_pod() {
     let found = |read, days| {
         let mut workload = Workload::new(None);
         workload.read = read;
-        workload.after_days(days).iter().map(|a| a.symptom).collect::<Vec<_>>()
+        workload
+            .after_days(days)
+            .iter()
+            .map(|a| a.symptom)
+            .collect::<Vec<_>>()
     };
     assert_eq!(found((2, 2), 1.4), [Symptom::OverRequested]);
-    assert_eq!(found((2, 2), 0.9), [], "the busiest hour may be yet to come");
+    assert_eq!(
+        found((2, 2), 0.9),
+        [],
+        "the busiest hour may be yet to come"
+    );
     assert_eq!(found((2, 1), 1.4), [], "the other pod may be full");
     assert_eq!(found((2, 0), 1.4), []);
     assert_eq!(found((0, 2), 1.4), []);

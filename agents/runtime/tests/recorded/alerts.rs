@@ -1,4 +1,5 @@
-//! Sends recorded alerts and security events of other systems to a gateway. The `note.txt` of each case states the expected result.
+//! Sends recorded alerts and security events of other systems to a gateway. The `note.txt` of each
+//! case states the expected result.
 
 use super::incidents::Watch;
 use super::text;
@@ -23,37 +24,84 @@ const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 /// Posts a body to a gateway and returns the signals that the gateway publishes on the bus.
 async fn sent(path: &str, body: &str) -> Vec<Signal> {
     let folder = std::env::var("PICKET_DATA").expect("PICKET_DATA names the folder of the data");
-    let token = TokenFile::open(format!("{folder}/cases/23-token-saved-with-a-mark/ingest.token")).unwrap();
+    let token = TokenFile::open(format!(
+        "{folder}/cases/23-token-saved-with-a-mark/ingest.token"
+    ))
+    .unwrap();
     let (bus, clock) = (Arc::new(InMemoryBus::default()), RunClock::new(NOW, 1.0));
-    let token_files = vec![(Arc::new(token), TokenGrant { cluster: "east".into(), replay: false })];
-    let config = GatewayConfig { token_files, ..GatewayConfig::local(BTreeMap::new(), clock) };
-    let gateway = serve(config, Arc::new(BusIngestor::new(Arc::clone(&bus), 16))).await.unwrap();
-    let mut stream = tokio::net::TcpStream::connect(gateway.http_addr).await.unwrap();
+    let token_files = vec![(
+        Arc::new(token),
+        TokenGrant {
+            cluster: "east".into(),
+            replay: false,
+        },
+    )];
+    let config = GatewayConfig {
+        token_files,
+        ..GatewayConfig::local(BTreeMap::new(), clock)
+    };
+    let gateway = serve(config, Arc::new(BusIngestor::new(Arc::clone(&bus), 16)))
+        .await
+        .unwrap();
+    let mut stream = tokio::net::TcpStream::connect(gateway.http_addr)
+        .await
+        .unwrap();
     let head = format!(
         "POST {path} HTTP/1.1\r\nHost: picket\r\nAuthorization: Bearer {TOKEN}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
         body.len()
     );
-    stream.write_all(&[head.as_bytes(), body.as_bytes()].concat()).await.unwrap();
+    stream
+        .write_all(&[head.as_bytes(), body.as_bytes()].concat())
+        .await
+        .unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.unwrap();
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     gateway.shutdown().await;
-    let all = Subscription { durable: "test".into(), filter: "telemetry.east.>".into() };
-    bus.pull(&all, 100, 1_000).await.unwrap().into_iter().flat_map(|delivery| delivery.batch.unwrap().signals.clone()).collect()
+    let all = Subscription {
+        durable: "test".into(),
+        filter: "telemetry.east.>".into(),
+    };
+    bus.pull(&all, 100, 1_000)
+        .await
+        .unwrap()
+        .into_iter()
+        .flat_map(|delivery| delivery.batch.unwrap().signals.clone())
+        .collect()
 }
 
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn alert_opens_incident_for_its_subject() {
     for (case, service, symptom) in [
-        ("01-alert-about-a-nodes-disk", "/Node/10.0.0.21", Symptom::DiskFilling),
-        ("02-alert-with-exported-labels", "alerts-c/checkout", Symptom::CrashLoop),
-        ("03-alert-with-null-annotations", "alerts-e/cart", Symptom::AlertFiring),
-        ("05-critical-alert-without-effect", "alerts-a/cart", Symptom::AlertFiring),
+        (
+            "01-alert-about-a-nodes-disk",
+            "/Node/10.0.0.21",
+            Symptom::DiskFilling,
+        ),
+        (
+            "02-alert-with-exported-labels",
+            "alerts-c/checkout",
+            Symptom::CrashLoop,
+        ),
+        (
+            "03-alert-with-null-annotations",
+            "alerts-e/cart",
+            Symptom::AlertFiring,
+        ),
+        (
+            "05-critical-alert-without-effect",
+            "alerts-a/cart",
+            Symptom::AlertFiring,
+        ),
     ] {
         let mut watch = Watch::new();
         watch.play(sent("/alertmanager", &text(&format!("cases/{case}/alert.json"))).await);
-        assert_eq!(watch.opened, [(service.to_owned(), vec![symptom])], "{case}");
+        assert_eq!(
+            watch.opened,
+            [(service.to_owned(), vec![symptom])],
+            "{case}"
+        );
     }
 }
 
@@ -65,8 +113,13 @@ async fn deduplicates_and_resolves_alert() {
     for _ in 0..3 {
         watch.play(sent("/alertmanager", &alert).await);
     }
-    assert_eq!((watch.opened.len(), watch.severities()), (1, vec![Severity::Two]));
-    let over = alert.replace("\"firing\"", "\"resolved\"").replace("0001-01-01T00:00:00Z", "2026-12-01T09:00:00Z");
+    assert_eq!(
+        (watch.opened.len(), watch.severities()),
+        (1, vec![Severity::Two])
+    );
+    let over = alert
+        .replace("\"firing\"", "\"resolved\"")
+        .replace("0001-01-01T00:00:00Z", "2026-12-01T09:00:00Z");
     watch.play(sent("/alertmanager", &over).await);
     watch.pass(60_000);
     assert_eq!((watch.opened.len(), watch.open()), (1, Vec::new()));
@@ -75,7 +128,13 @@ async fn deduplicates_and_resolves_alert() {
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn attributes_event_with_null_tags() {
-    let signals = sent("/falco", &text("cases/24-falco-event-with-null-tags/event.json")).await;
-    let [Signal::Event(event)] = &signals[..] else { panic!("{signals:?}") };
+    let signals = sent(
+        "/falco",
+        &text("cases/24-falco-event-with-null-tags/event.json"),
+    )
+    .await;
+    let [Signal::Event(event)] = &signals[..] else {
+        panic!("{signals:?}")
+    };
     assert_eq!(event.resource.service.to_string(), "east/falco-a/cart");
 }

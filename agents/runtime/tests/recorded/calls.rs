@@ -4,20 +4,32 @@ use super::{detector, signals, workload};
 use picket_core::signal::{MetricValue, Signal};
 use picket_detection::measure::{Meaning, Peer, meaning};
 
-/// Returns the calls in a file: workload, side, peer, count, total milliseconds, and whether they failed.
+/// Returns the calls in a file: workload, side, peer, count, total milliseconds, and whether they
+/// failed.
 fn calls(file: &str) -> Vec<String> {
     let detector = detector();
     let mut rows = Vec::new();
     for signal in signals(&format!("otel/metrics/{file}.json")) {
-        let Signal::Metric(point) = &signal else { continue };
-        let (Meaning::Calls(calls), MetricValue::Histogram { sum, count, .. }) = (meaning(point), &point.value) else { continue };
+        let Signal::Metric(point) = &signal else {
+            continue;
+        };
+        let (Meaning::Calls(calls), MetricValue::Histogram { sum, count, .. }) =
+            (meaning(point), &point.value)
+        else {
+            continue;
+        };
         let peer = match calls.peer {
             None => String::new(),
             Some(Peer::Service(name)) => format!(" to {name}"),
             Some(Peer::Host(host, port)) => format!(" to {host}:{port}"),
         };
         let failed = if calls.failed { ", failed" } else { "" };
-        let row = format!("{} {:?}{peer} {count} in {:.0} ms{failed}", workload(&detector, &signal), calls.side, sum * calls.to_ms);
+        let row = format!(
+            "{} {:?}{peer} {count} in {:.0} ms{failed}",
+            workload(&detector, &signal),
+            calls.side,
+            sum * calls.to_ms
+        );
         if !rows.contains(&row) {
             rows.push(row);
         }
@@ -41,7 +53,12 @@ fn reads_old_and_new_semantic_conventions() {
     );
     assert_eq!(
         calls("python-fastapi")[..4],
-        ["/catalog Served 18 in 653 ms", "/catalog Served 6 in 186 ms, failed", "/catalog Served 6 in 38 ms", "/catalog Served 6 in 13 ms",],
+        [
+            "/catalog Served 18 in 653 ms",
+            "/catalog Served 6 in 186 ms, failed",
+            "/catalog Served 6 in 38 ms",
+            "/catalog Served 6 in 13 ms",
+        ],
         "404 is the caller's fault"
     );
     assert_eq!(
@@ -62,17 +79,33 @@ fn reads_old_and_new_semantic_conventions() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn a_refused_connection_is_a_failed_call() {
-    let expected = ["/storefront Served 3 in 74 ms, failed", "/storefront Sent to 127.0.0.1:8109 3 in 1 ms, failed"];
+    let expected = [
+        "/storefront Served 3 in 74 ms, failed",
+        "/storefront Sent to 127.0.0.1:8109 3 in 1 ms, failed",
+    ];
     assert_eq!(calls("python-flask-dependency-down"), expected);
 }
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reads_calls_from_proxies_and_connectors() {
-    assert_eq!(calls("prometheus-envoy"), ["default/envoy Sent to service_envoyproxy_io 5 in 445 ms"]);
+    assert_eq!(
+        calls("prometheus-envoy"),
+        ["default/envoy Sent to service_envoyproxy_io 5 in 445 ms"]
+    );
     assert_eq!(
         calls("built-spanmetrics"),
-        ["/gateway Served 429 in 20109 ms", "/gateway Served 6 in 585 ms, failed", "/gateway Sent 414 in 16028 ms"]
+        [
+            "/gateway Served 429 in 20109 ms",
+            "/gateway Served 6 in 585 ms, failed",
+            "/gateway Sent 414 in 16028 ms"
+        ]
     );
-    assert_eq!(calls("servicegraph"), ["/bar-requester Served 1 in 0 ms", "/foo-server Sent to bar-requester 1 in 0 ms"]);
+    assert_eq!(
+        calls("servicegraph"),
+        [
+            "/bar-requester Served 1 in 0 ms",
+            "/foo-server Sent to bar-requester 1 in 0 ms"
+        ]
+    );
 }

@@ -1,4 +1,5 @@
-//! Problems that users encountered with other systems. Each case's `note.txt` states the expected result.
+//! Problems that users encountered with other systems. Each case's `note.txt` states the expected
+//! result.
 
 use super::incidents::{Watch, lines};
 use super::signals;
@@ -7,8 +8,20 @@ use picket_core::anomaly::Symptom;
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn accepts_empty_lists_and_newer_fields() {
-    assert_eq!(signals("cases/04-attribute-with-an-empty-list/spans.json")[0].resource().service.name, "recommendation");
-    assert_eq!(signals("cases/06-entity-without-a-schema/metrics.json")[0].resource().service.name, "cart");
+    assert_eq!(
+        signals("cases/04-attribute-with-an-empty-list/spans.json")[0]
+            .resource()
+            .service
+            .name,
+        "recommendation"
+    );
+    assert_eq!(
+        signals("cases/06-entity-without-a-schema/metrics.json")[0]
+            .resource()
+            .service
+            .name,
+        "cart"
+    );
 }
 
 #[test]
@@ -16,7 +29,10 @@ fn accepts_empty_lists_and_newer_fields() {
 fn attributes_crash_loop_event_to_deployment() {
     let mut watch = Watch::new();
     watch.play(signals("cases/07-event-of-the-events-receiver/event.json"));
-    assert_eq!(watch.opened, [("events-a/checkout".to_owned(), vec![Symptom::CrashLoop])]);
+    assert_eq!(
+        watch.opened,
+        [("events-a/checkout".to_owned(), vec![Symptom::CrashLoop])]
+    );
 }
 
 #[test]
@@ -24,7 +40,10 @@ fn attributes_crash_loop_event_to_deployment() {
 fn detects_leak_in_pod_with_sidecar() {
     let mut watch = Watch::new();
     watch.play(lines("cases/11-leak-beside-a-sidecar/leak.jsonl"));
-    assert_eq!(watch.opened, [("sidecars/orders".to_owned(), vec![Symptom::MemoryHigh])]);
+    assert_eq!(
+        watch.opened,
+        [("sidecars/orders".to_owned(), vec![Symptom::MemoryHigh])]
+    );
 }
 
 #[test]
@@ -32,12 +51,20 @@ fn detects_leak_in_pod_with_sidecar() {
 fn restarts_of_a_pod_belong_to_its_workload() {
     let mut watch = Watch::new();
     watch.play(lines("cases/17-pod-without-its-owner/restarts.jsonl"));
-    assert_eq!(watch.opened, [("owners/cart".to_owned(), vec![Symptom::Restarts])]);
+    assert_eq!(
+        watch.opened,
+        [("owners/cart".to_owned(), vec![Symptom::Restarts])]
+    );
 }
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reads_file_exporter_output() {
     let kept = lines("cases/22-telemetry-kept-in-a-file/export.jsonl");
-    assert_eq!(kept.iter().map(|signal| signal.resource().service.name.as_str()).collect::<Vec<_>>(), ["cart", "cart"]);
+    assert_eq!(
+        kept.iter()
+            .map(|signal| signal.resource().service.name.as_str())
+            .collect::<Vec<_>>(),
+        ["cart", "cart"]
+    );
 }

@@ -1,5 +1,5 @@
-//! Simulates four services with the default telemetry of the Collector's Helm chart and of SDKs. A quiet day must open no incident, and a
-//! fault must open one for the affected workload.
+//! Simulates four services with the default telemetry of the Collector's Helm chart and of SDKs. A
+//! quiet day must open no incident, and a fault must open one for the affected workload.
 //!
 //! Names, units, attributes and missing fields come from the recordings. Only the values change.
 
@@ -47,7 +47,8 @@ enum Fault {
 #[derive(Copy, Clone, Debug, PartialEq)]
 enum Trigger {
     Nothing,
-    /// A release replaces the pods. If the first new pod does not start, Kubernetes keeps the old ones.
+    /// A release replaces the pods. If the first new pod does not start, Kubernetes keeps the old
+    /// ones.
     Release,
     /// Two and a half times as many requests.
     Load,
@@ -67,7 +68,8 @@ struct Pod {
 }
 
 struct Cluster {
-    /// Whether the Collector's `k8sattributes` processor adds attributes. Without them, the observer's names identify the workload.
+    /// Whether the Collector's `k8sattributes` processor adds attributes. Without them, the
+    /// observer's names identify the workload.
     marked: bool,
     containers: Vec<MetricPoint>,
     sdk: Vec<Vec<MetricPoint>>,
@@ -77,7 +79,13 @@ struct Cluster {
 }
 
 fn points(path: &str) -> Vec<MetricPoint> {
-    let all = signals(path).into_iter().filter_map(|signal| if let Signal::Metric(point) = signal { Some(point) } else { None });
+    let all = signals(path).into_iter().filter_map(|signal| {
+        if let Signal::Metric(point) = signal {
+            Some(point)
+        } else {
+            None
+        }
+    });
     let all: Vec<_> = all.collect();
     let first = all.iter().map(|point| point.at).min().unwrap();
     all.into_iter().filter(|point| point.at == first).collect()
@@ -91,15 +99,31 @@ impl Cluster {
         Self {
             marked,
             containers,
-            sdk: SERVICES.iter().map(|(_, _, file)| points(&format!("otel/metrics/{file}.json"))).collect(),
-            pods: vec![vec![Pod { started: -1, ..Pod::default() }; PODS]; SERVICES.len()],
+            sdk: SERVICES
+                .iter()
+                .map(|(_, _, file)| points(&format!("otel/metrics/{file}.json")))
+                .collect(),
+            pods: vec![
+                vec![
+                    Pod {
+                        started: -1,
+                        ..Pod::default()
+                    };
+                    PODS
+                ];
+                SERVICES.len()
+            ],
             with: Trigger::Nothing,
             rng: ChaCha8Rng::seed_from_u64(seed),
         }
     }
 
     fn begin(&mut self, with: Trigger, fault: Fault, second: i64) {
-        let new = Pod { template: 1, started: second, ..Pod::default() };
+        let new = Pod {
+            template: 1,
+            started: second,
+            ..Pod::default()
+        };
         match (with, fault) {
             (Trigger::Release, Fault::CrashLoop) => self.pods[ORDERS].push(new),
             (Trigger::Release, _) => self.pods[ORDERS] = vec![new; PODS],
@@ -116,20 +140,39 @@ impl Cluster {
         value * (1.0 + share * ((0..12).map(|_| self.unit()).sum::<f64>() - 6.0))
     }
 
-    /// Returns the signals of one second. `fault_age_s` is the number of seconds since the beginning of the fault.
+    /// Returns the signals of one second. `fault_age_s` is the number of seconds since the
+    /// beginning of the fault.
     fn report(&mut self, second: i64, fault: Fault, fault_age_s: i64) -> Vec<Signal> {
         let at = START.plus_ms(second * 1_000);
         let mut sent = Vec::new();
         for (service, (name, ..)) in SERVICES.iter().enumerate() {
-            let fault = if *name == "orders" { fault } else { Fault::None };
+            let fault = if *name == "orders" {
+                fault
+            } else {
+                Fault::None
+            };
             for pod in 0..self.pods[service].len() {
                 // Only the pod that the release added does not start.
-                let fault = if fault == Fault::CrashLoop && self.with == Trigger::Release && pod < PODS { Fault::None } else { fault };
-                // `kubeletstats` reports every 20 s, `k8s_cluster` every 10 s, and each SDK every 60 s with its own offset.
+                let fault =
+                    if fault == Fault::CrashLoop && self.with == Trigger::Release && pod < PODS {
+                        Fault::None
+                    } else {
+                        fault
+                    };
+                // `kubeletstats` reports every 20 s, `k8s_cluster` every 10 s, and each SDK every
+                // 60 s with its own offset.
                 if second % 10 == 0 {
-                    sent.extend(self.collected(service, pod, at, second % 20 == 0, fault, fault_age_s));
+                    sent.extend(self.collected(
+                        service,
+                        pod,
+                        at,
+                        second % 20 == 0,
+                        fault,
+                        fault_age_s,
+                    ));
                 }
-                if pod < PODS && second % 60 == (17 * service as i64 + 29 * pod as i64) / 5 * 5 % 60 {
+                if pod < PODS && second % 60 == (17 * service as i64 + 29 * pod as i64) / 5 * 5 % 60
+                {
                     sent.extend(self.program(service, pod, at, fault));
                 }
             }
@@ -137,58 +180,87 @@ impl Cluster {
         sent
     }
 
-    fn collected(&mut self, service: usize, pod: usize, at: Timestamp, is_kubelet: bool, fault: Fault, fault_age_s: i64) -> Vec<Signal> {
+    fn collected(
+        &mut self,
+        service: usize,
+        pod: usize,
+        at: Timestamp,
+        is_kubelet: bool,
+        fault: Fault,
+        fault_age_s: i64,
+    ) -> Vec<Signal> {
         let name = SERVICES[service].0;
         let memory = match fault {
             Fault::Leak => (0.45 + 0.000_6 * fault_age_s as f64).min(0.99),
             Fault::Kills if fault_age_s % 300 > 240 => 0.985,
             _ => 0.45,
         };
-        if (fault == Fault::Kills && fault_age_s > 0 && fault_age_s % 300 == 0) || (fault == Fault::CrashLoop && fault_age_s % 60 == 0) {
+        if (fault == Fault::Kills && fault_age_s > 0 && fault_age_s % 300 == 0)
+            || (fault == Fault::CrashLoop && fault_age_s % 60 == 0)
+        {
             self.pods[service][pod].restarts += 1.0;
         }
         let memory = (self.around(memory, 0.004) * LIMIT).min(LIMIT);
-        let cores = if fault == Fault::Cpu { 0.997 } else { self.around(0.21, 0.1) };
+        let cores = if fault == Fault::Cpu {
+            0.997
+        } else {
+            self.around(0.21, 0.1)
+        };
         self.pods[service][pod].cpu_s += cores * 10.0;
-        let disk = 66e9 - if fault == Fault::Disk { 62e9 } else { 10_000.0 * self.unit() };
-        let (restarts, cpu_s) = (self.pods[service][pod].restarts, self.pods[service][pod].cpu_s);
+        let disk = 66e9
+            - if fault == Fault::Disk {
+                62e9
+            } else {
+                10_000.0 * self.unit()
+            };
+        let (restarts, cpu_s) = (
+            self.pods[service][pod].restarts,
+            self.pods[service][pod].cpu_s,
+        );
         let (template, template_of) = (self.containers.clone(), self.pods[service][pod].template);
         let of_kubelet = |point: &MetricPoint| !point.name.starts_with("k8s.container.");
         let marked = self.marked;
-        let points = template.into_iter().filter(|point| is_kubelet || !of_kubelet(point)).map(|mut point| {
-            own(&mut point, service, pod, name, template_of);
-            if !marked {
-                let is_left = |key: &String, _: &mut String| matches!(key.as_str(), "k8s.pod.uid" | "k8s.container.name");
-                point.resource.service.name.clear();
-                point.resource.attributes.retain(is_left);
-            }
-            point.at = at;
-            let value = match point.name.rsplit_once('.').map_or("", |(_, part)| part) {
-                "working_set" => memory,
-                "available" if point.name.contains("memory") => LIMIT - memory,
-                "rss" => 0.97 * memory,
-                "available" => disk,
-                "capacity" => 120e9,
-                "usage" if point.name.contains("filesystem") => {
-                    if fault == Fault::Disk {
-                        60e9
-                    } else {
-                        98_304.0
+        let points =
+            template
+                .into_iter()
+                .filter(|point| is_kubelet || !of_kubelet(point))
+                .map(|mut point| {
+                    own(&mut point, service, pod, name, template_of);
+                    if !marked {
+                        let is_left = |key: &String, _: &mut String| {
+                            matches!(key.as_str(), "k8s.pod.uid" | "k8s.container.name")
+                        };
+                        point.resource.service.name.clear();
+                        point.resource.attributes.retain(is_left);
                     }
-                }
-                "usage" if point.name.contains("cpu") => cores,
-                "restarts" => restarts,
-                "ready" => f64::from(u8::from(fault != Fault::CrashLoop)),
-                _ => return Signal::Metric(point),
-            };
-            if let MetricValue::Gauge { value: sent } = &mut point.value {
-                *sent = value;
-            }
-            Signal::Metric(point)
-        });
+                    point.at = at;
+                    let value =
+                        match point.name.rsplit_once('.').map_or("", |(_, part)| part) {
+                            "working_set" => memory,
+                            "available" if point.name.contains("memory") => LIMIT - memory,
+                            "rss" => 0.97 * memory,
+                            "available" => disk,
+                            "capacity" => 120e9,
+                            "usage" if point.name.contains("filesystem") => {
+                                if fault == Fault::Disk { 60e9 } else { 98_304.0 }
+                            }
+                            "usage" if point.name.contains("cpu") => cores,
+                            "restarts" => restarts,
+                            "ready" => f64::from(u8::from(fault != Fault::CrashLoop)),
+                            _ => return Signal::Metric(point),
+                        };
+                    if let MetricValue::Gauge { value: sent } = &mut point.value {
+                        *sent = value;
+                    }
+                    Signal::Metric(point)
+                });
         let mut points: Vec<_> = points.collect();
         for signal in &mut points {
-            if let Signal::Metric(MetricPoint { value: MetricValue::Sum { value, .. }, name, .. }) = signal
+            if let Signal::Metric(MetricPoint {
+                value: MetricValue::Sum { value, .. },
+                name,
+                ..
+            }) = signal
                 && name.ends_with("cpu.time")
             {
                 *value = cpu_s;
@@ -197,23 +269,46 @@ impl Cluster {
         points
     }
 
-    /// Returns an export of the program. Each recorded count is the mean of the increase per minute.
+    /// Returns an export of the program. Each recorded count is the mean of the increase per
+    /// minute.
     fn program(&mut self, service: usize, pod: usize, at: Timestamp, fault: Fault) -> Vec<Signal> {
         let template = self.sdk[service].clone();
-        let (template_of, started) = (self.pods[service][pod].template, START.plus_ms(self.pods[service][pod].started * 1_000));
-        let load = if service == ORDERS && self.with == Trigger::Load { 2.5 } else { 1.0 };
-        self.pods[service][pod].histograms.resize(template.len(), (Vec::new(), 0.0));
+        let (template_of, started) = (
+            self.pods[service][pod].template,
+            START.plus_ms(self.pods[service][pod].started * 1_000),
+        );
+        let load = if service == ORDERS && self.with == Trigger::Load {
+            2.5
+        } else {
+            1.0
+        };
+        self.pods[service][pod]
+            .histograms
+            .resize(template.len(), (Vec::new(), 0.0));
         let mut sent = Vec::new();
         for (place, mut point) in template.into_iter().enumerate() {
             own(&mut point, service, pod, SERVICES[service].1, template_of);
             if !self.marked {
                 point.resource.service.namespace.clear();
                 point.resource.pod = None;
-                point.resource.attributes.retain(|key, _| key == "service.instance.id");
+                point
+                    .resource
+                    .attributes
+                    .retain(|key, _| key == "service.instance.id");
             }
             point.at = at;
-            let failed = point.attributes.get("http.status_code").is_some_and(|code| code.starts_with('5'));
-            if let MetricValue::Histogram { counts, count, sum, start, .. } = &mut point.value {
+            let failed = point
+                .attributes
+                .get("http.status_code")
+                .is_some_and(|code| code.starts_with('5'));
+            if let MetricValue::Histogram {
+                counts,
+                count,
+                sum,
+                start,
+                ..
+            } = &mut point.value
+            {
                 let served = point.name.contains("server");
                 let times = if fault == Fault::Errors && failed {
                     12.0
@@ -231,11 +326,15 @@ impl Cluster {
                 for (bucket, mean) in counts.iter().enumerate() {
                     // A binomial distribution approximates the Poisson distribution closely enough.
                     let tosses = (*mean as f64 * times * load * 4.0).round() as u64;
-                    added[(bucket + slower).min(counts.len() - 2)] += (0..tosses).filter(|_| self.unit() < 0.25).count() as u64;
+                    added[(bucket + slower).min(counts.len() - 2)] +=
+                        (0..tosses).filter(|_| self.unit() < 0.25).count() as u64;
                 }
                 let (total, seconds) = &mut self.pods[service][pod].histograms[place];
                 total.resize(added.len(), 0);
-                total.iter_mut().zip(&added).for_each(|(total, added)| *total += added);
+                total
+                    .iter_mut()
+                    .zip(&added)
+                    .for_each(|(total, added)| *total += added);
                 *seconds += *sum;
                 (*count, *sum, *start) = (total.iter().sum(), *seconds, started);
                 counts.clone_from(total);
@@ -272,17 +371,37 @@ fn own(point: &mut MetricPoint, service: usize, pod: usize, name: &str, template
     resource.pod = Some(pod);
 }
 
-/// Returns the names that the observer publishes for a service: its pods, and the Service through which programs call it.
+/// Returns the names that the observer publishes for a service: its pods, and the Service through
+/// which programs call it.
 fn names(service: usize) -> WorkloadNames {
     let (deployment, program, _) = SERVICES[service];
-    let pods = TEMPLATES.into_iter().flat_map(|template| HASHES.map(|hash| format!("{deployment}-{template}-{hash}")));
-    let pods = pods.map(|pod| (pod.clone(), PodNames { uid: format!("uid-{pod}"), ..PodNames::default() })).collect();
-    WorkloadNames { workload: ServiceId::new("east", "shop", deployment), pods, aliases: [program.to_owned()].into() }
+    let pods = TEMPLATES
+        .into_iter()
+        .flat_map(|template| HASHES.map(|hash| format!("{deployment}-{template}-{hash}")));
+    let pods = pods
+        .map(|pod| {
+            (
+                pod.clone(),
+                PodNames {
+                    uid: format!("uid-{pod}"),
+                    ..PodNames::default()
+                },
+            )
+        })
+        .collect();
+    WorkloadNames {
+        workload: ServiceId::new("east", "shop", deployment),
+        pods,
+        aliases: [program.to_owned()].into(),
+    }
 }
 
 fn play(watch: &mut Watch, cluster: &mut Cluster, seconds: std::ops::Range<i64>, fault: Fault) {
     let from = seconds.start;
-    let sent: Vec<_> = seconds.step_by(5).flat_map(|second| cluster.report(second, fault, second - from)).collect();
+    let sent: Vec<_> = seconds
+        .step_by(5)
+        .flat_map(|second| cluster.report(second, fault, second - from))
+        .collect();
     watch.play(sent);
 }
 
@@ -301,23 +420,51 @@ fn quiet_hours_open_no_incident() {
         let (mut watch, mut cluster) = (watch(marked), Cluster::new(1, marked));
         play(&mut watch, &mut cluster, 0..2 * 3_600, Fault::None);
         assert_eq!(watch.opened, [], "{:?}", watch.seen);
-        assert_eq!(watch.detector.services().count(), SERVICES.len(), "service aliases do not count as extra services");
+        assert_eq!(
+            watch.detector.services().count(),
+            SERVICES.len(),
+            "service aliases do not count as extra services"
+        );
         assert_eq!(watch.detector.unattributed().count(), 0);
     }
 }
 
-/// Simulates half an hour without a fault, and then the fault. Returns each change of the diagnosis with the number of seconds since the
-/// beginning of the fault.
-fn diagnose_fault(fault: Fault, with: Trigger, minutes: i64, marked: bool) -> (Watch, Vec<(i64, String)>) {
+/// Simulates half an hour without a fault, and then the fault. Returns each change of the diagnosis
+/// with the number of seconds since the beginning of the fault.
+fn diagnose_fault(
+    fault: Fault,
+    with: Trigger,
+    minutes: i64,
+    marked: bool,
+) -> (Watch, Vec<(i64, String)>) {
     const QUIET_S: i64 = 1_800;
     let (mut watch, mut cluster) = (watch(marked), Cluster::new(2, marked));
     play(&mut watch, &mut cluster, 0..QUIET_S, Fault::None);
     assert_eq!(watch.opened, [], "before {fault:?}");
     cluster.begin(with, fault, QUIET_S);
-    play(&mut watch, &mut cluster, QUIET_S..QUIET_S + minutes * 60, fault);
-    assert!(watch.opened.iter().all(|(service, _)| service == "shop/orders"), "{fault:?}: {:?}", watch.opened);
+    play(
+        &mut watch,
+        &mut cluster,
+        QUIET_S..QUIET_S + minutes * 60,
+        fault,
+    );
+    assert!(
+        watch
+            .opened
+            .iter()
+            .all(|(service, _)| service == "shop/orders"),
+        "{fault:?}: {:?}",
+        watch.opened
+    );
     // Stale evidence does not change the diagnosis.
-    let is_news = |verdict: &Verdict| !matches!(verdict, Verdict::Abstained { why: Abstention::Stale });
+    let is_news = |verdict: &Verdict| {
+        !matches!(
+            verdict,
+            Verdict::Abstained {
+                why: Abstention::Stale
+            }
+        )
+    };
     let mut verdicts: Vec<_> = watch
         .verdicts
         .iter()
@@ -325,18 +472,31 @@ fn diagnose_fault(fault: Fault, with: Trigger, minutes: i64, marked: bool) -> (W
         .map(|(at, verdict)| (at.since_ms(START) / 1_000 - QUIET_S, in_short(verdict)))
         .collect();
     verdicts.dedup_by(|next, before| next.1 == before.1);
-    let after_s = watch.first_opened.map(|at| at.since_ms(START) / 1_000 - QUIET_S);
-    println!("{fault:?} with {with:?}, marked {marked}: incident after {after_s:?} s, {:?}, then {verdicts:?}", watch.opened);
+    let after_s = watch
+        .first_opened
+        .map(|at| at.since_ms(START) / 1_000 - QUIET_S);
+    println!(
+        "{fault:?} with {with:?}, marked {marked}: incident after {after_s:?} s, {:?}, then \
+         {verdicts:?}",
+        watch.opened
+    );
     // Load may ebb, and a new release may settle. Eight reports show whether it does.
     let may_pass_s = if with == Trigger::Nothing { 120 } else { 480 };
-    assert!(!verdicts.iter().any(|(after_s, verdict)| verdict == "passes" && *after_s > may_pass_s), "{fault:?} lasts: {verdicts:?}");
+    assert!(
+        !verdicts
+            .iter()
+            .any(|(after_s, verdict)| verdict == "passes" && *after_s > may_pass_s),
+        "{fault:?} lasts: {verdicts:?}"
+    );
     (watch, verdicts)
 }
 
 fn in_short(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Cause { cause, service, .. } => format!("{cause} of {}", service.name),
-        Verdict::Abstained { why: Abstention::SelfHealing { .. } } => "passes".to_owned(),
+        Verdict::Abstained {
+            why: Abstention::SelfHealing { .. },
+        } => "passes".to_owned(),
         Verdict::Abstained { .. } => "unknown".to_owned(),
     }
 }
@@ -347,21 +507,48 @@ fn attributes_each_fault_to_its_workload() {
     let faults = [
         (Fault::Latency, 5, Symptom::LatencyHigh, "unknown"),
         (Fault::Errors, 5, Symptom::ErrorRateHigh, "unknown"),
-        (Fault::Leak, 14, Symptom::MemoryHigh, "memory_leak of orders"),
-        (Fault::Kills, 11, Symptom::OomKilled, "memory_limit_too_low of orders"),
+        (
+            Fault::Leak,
+            14,
+            Symptom::MemoryHigh,
+            "memory_leak of orders",
+        ),
+        (
+            Fault::Kills,
+            11,
+            Symptom::OomKilled,
+            "memory_limit_too_low of orders",
+        ),
         (Fault::CrashLoop, 5, Symptom::CrashLoop, "unknown"),
         (Fault::Cpu, 12, Symptom::CpuHigh, "unknown"),
-        (Fault::Disk, 3, Symptom::DiskFilling, "disk_filling of orders"),
+        (
+            Fault::Disk,
+            3,
+            Symptom::DiskFilling,
+            "disk_filling of orders",
+        ),
     ];
-    for (marked, (fault, minutes, symptom, expected)) in [true, false].into_iter().flat_map(|marked| faults.map(|fault| (marked, fault))) {
+    for (marked, (fault, minutes, symptom, expected)) in [true, false]
+        .into_iter()
+        .flat_map(|marked| faults.map(|fault| (marked, fault)))
+    {
         let (watch, verdicts) = diagnose_fault(fault, Trigger::Nothing, minutes, marked);
-        assert!(watch.seen.contains(&("shop/orders".to_owned(), symptom)), "{fault:?}: {:?}", watch.seen);
-        let lasting: Vec<_> = verdicts.iter().map(|(_, verdict)| verdict.as_str()).filter(|verdict| *verdict != "passes").collect();
+        assert!(
+            watch.seen.contains(&("shop/orders".to_owned(), symptom)),
+            "{fault:?}: {:?}",
+            watch.seen
+        );
+        let lasting: Vec<_> = verdicts
+            .iter()
+            .map(|(_, verdict)| verdict.as_str())
+            .filter(|verdict| *verdict != "passes")
+            .collect();
         assert_eq!(lasting, [expected], "{fault:?}: {verdicts:?}");
     }
 }
 
-/// Telemetry does not report releases. The detector recognizes one by new pods with another template.
+/// Telemetry does not report releases. The detector recognizes one by new pods with another
+/// template.
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn diagnosis_is_stable_after_release_or_load() {
@@ -371,7 +558,10 @@ fn diagnosis_is_stable_after_release_or_load() {
         (Fault::CrashLoop, Trigger::Release, "crash_loop of orders"),
         (Fault::Cpu, Trigger::Load, "load_surge of orders"),
     ];
-    for (marked, (fault, with, expected)) in [true, false].into_iter().flat_map(|marked| faults.map(|fault| (marked, fault))) {
+    for (marked, (fault, with, expected)) in [true, false]
+        .into_iter()
+        .flat_map(|marked| faults.map(|fault| (marked, fault)))
+    {
         let (_, verdicts) = diagnose_fault(fault, with, 8, marked);
         let named: Vec<_> = verdicts
             .iter()
@@ -379,6 +569,9 @@ fn diagnosis_is_stable_after_release_or_load() {
             .map(|(_, verdict)| verdict.as_str())
             .collect();
         assert_eq!(named, [expected], "{fault:?} with {with:?}: {verdicts:?}");
-        assert!(verdicts.last().is_some_and(|(after_s, _)| *after_s <= 480), "{fault:?} with {with:?}: {verdicts:?}");
+        assert!(
+            verdicts.last().is_some_and(|(after_s, _)| *after_s <= 480),
+            "{fault:?} with {with:?}: {verdicts:?}"
+        );
     }
 }

@@ -10,32 +10,65 @@ use picket_detection::measure::is_error;
 fn events(file: &str) -> Vec<String> {
     let detector = detector();
     let row = |signal: &Signal| {
-        let Signal::Log(log) = signal else { panic!("{signal:?}") };
+        let Signal::Log(log) = signal else {
+            panic!("{signal:?}")
+        };
         let of = |key: &str| log.attributes.get(key).map_or("", String::as_str);
-        format!("{} {} {}", workload(&detector, signal), of("k8s.event.reason"), of("k8s.event.count"))
+        format!(
+            "{} {} {}",
+            workload(&detector, signal),
+            of("k8s.event.reason"),
+            of("k8s.event.count")
+        )
     };
-    signals(&format!("otel/logs/{file}.json")).iter().map(row).collect()
+    signals(&format!("otel/logs/{file}.json"))
+        .iter()
+        .map(row)
+        .collect()
 }
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn attributes_event_object_to_workload() {
-    let expected = ["Pulled 1", "Created 1", "Started 1", "BackOff 1", "BackOff 4"].map(|event| format!("shop/checkout {event}"));
+    let expected = [
+        "Pulled 1",
+        "Created 1",
+        "Started 1",
+        "BackOff 1",
+        "BackOff 4",
+    ]
+    .map(|event| format!("shop/checkout {event}"));
     assert_eq!(events("built-kubelet-events"), expected);
-    assert_eq!(events("k8sobjects-events")[0], "default/test-k8sobjects-receiver TestEvent ");
+    assert_eq!(
+        events("k8sobjects-events")[0],
+        "default/test-k8sobjects-receiver TestEvent "
+    );
     let mut watch = Watch::new();
     watch.play(signals("otel/logs/built-kubelet-events.json"));
-    assert_eq!(watch.opened, [("shop/checkout".to_owned(), vec![Symptom::CrashLoop])]);
+    assert_eq!(
+        watch.opened,
+        [("shop/checkout".to_owned(), vec![Symptom::CrashLoop])]
+    );
 }
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn detects_errors_without_severity() {
     let detector = detector();
-    let errors = signals("otel/logs/filelog.json").into_iter().filter_map(|signal| {
-        let Signal::Log(log) = &signal else { panic!("{signal:?}") };
-        is_error(log).then(|| format!("{}: {}", workload(&detector, &signal), log.body.chars().take(34).collect::<String>()))
-    });
+    let errors = signals("otel/logs/filelog.json")
+        .into_iter()
+        .filter_map(|signal| {
+            let Signal::Log(log) = &signal else {
+                panic!("{signal:?}")
+            };
+            is_error(log).then(|| {
+                format!(
+                    "{}: {}",
+                    workload(&detector, &signal),
+                    log.body.chars().take(34).collect::<String>()
+                )
+            })
+        });
     assert_eq!(
         errors.collect::<Vec<_>>(),
         [
@@ -45,5 +78,12 @@ fn detects_errors_without_severity() {
         ]
     );
     let of_program = signals("otel/logs/python-flask-dependency-down.json");
-    assert_eq!(of_program.iter().filter(|signal| matches!(signal, Signal::Log(log) if is_error(log))).count(), 3, "its severities count");
+    assert_eq!(
+        of_program
+            .iter()
+            .filter(|signal| matches!(signal, Signal::Log(log) if is_error(log)))
+            .count(),
+        3,
+        "its severities count"
+    );
 }

@@ -1,4 +1,5 @@
-//! The expected meaning of each recorded metric and object, according to the emitters' documentation.
+//! The expected meaning of each recorded metric and object, according to the emitters'
+//! documentation.
 
 use picket_detection::measure::Measure::{self, *};
 
@@ -83,7 +84,10 @@ pub const METRICS: &[(&str, Expectation)] = &[
     ("k8s.statefulset.ready_pods", Value(ReplicasAvailable)),
     ("k8s.statefulset.current_pods", Nothing(ROLLOUT)),
     ("k8s.statefulset.updated_pods", Nothing(ROLLOUT)),
-    ("k8s.daemonset.desired_scheduled_nodes", Value(ReplicasDesired)),
+    (
+        "k8s.daemonset.desired_scheduled_nodes",
+        Value(ReplicasDesired),
+    ),
     ("k8s.daemonset.ready_nodes", Value(ReplicasAvailable)),
     ("k8s.daemonset.current_scheduled_nodes", Nothing(ROLLOUT)),
     ("k8s.daemonset.misscheduled_nodes", Nothing(ROLLOUT)),
@@ -115,10 +119,16 @@ pub const METRICS: &[(&str, Expectation)] = &[
     ("traces_service_graph_request_client", Calls),
     ("traces_service_graph_request_total", Nothing(TWICE)),
     ("http.server.active_requests", Value(RequestsActive)),
-    ("http.server.response.size", Nothing("large responses are not a fault")),
+    (
+        "http.server.response.size",
+        Nothing("large responses are not a fault"),
+    ),
     ("nodejs.eventloop.utilization", Value(RuntimeBusy)),
     ("nodejs.eventloop.delay.p99", Value(RuntimePause)),
-    ("nodejs.eventloop.time", Nothing("the utilization is its share")),
+    (
+        "nodejs.eventloop.time",
+        Nothing("the utilization is its share"),
+    ),
     ("nodejs.eventloop.delay.min", Nothing(PEAK)),
     ("nodejs.eventloop.delay.max", Nothing(PEAK)),
     ("nodejs.eventloop.delay.mean", Nothing(PEAK)),
@@ -130,16 +140,28 @@ pub const METRICS: &[(&str, Expectation)] = &[
     ("v8js.memory.heap.space.size", Nothing(HEAP)),
     ("v8js.memory.heap.space.available_size", Nothing(HEAP)),
     ("v8js.memory.heap.space.physical_size", Nothing(HEAP)),
-    ("v8js.resource.active", Nothing("open sockets and timers come and go")),
+    (
+        "v8js.resource.active",
+        Nothing("open sockets and timers come and go"),
+    ),
     ("envoy_cluster_upstream_rq_time", Calls),
     ("envoy_cluster_upstream_rq_total", Nothing(TWICE)),
     ("envoy_cluster_upstream_cx_connect_ms", Nothing(PROXY)),
     ("envoy_cluster_upstream_rq_timeout", Nothing(PROXY)),
     ("envoy_listener_downstream_cx_overflow", Nothing(PROXY)),
-    ("envoy_listener_downstream_cx_overload_reject", Nothing(PROXY)),
+    (
+        "envoy_listener_downstream_cx_overload_reject",
+        Nothing(PROXY),
+    ),
     ("envoy_listener_downstream_cx_total", Nothing(PROXY)),
-    ("envoy_listener_downstream_cx_transport_socket_connect_timeout", Nothing(PROXY)),
-    ("envoy_listener_downstream_global_cx_overflow", Nothing(PROXY)),
+    (
+        "envoy_listener_downstream_cx_transport_socket_connect_timeout",
+        Nothing(PROXY),
+    ),
+    (
+        "envoy_listener_downstream_global_cx_overflow",
+        Nothing(PROXY),
+    ),
     ("envoy_listener_downstream_cx_active", Nothing(PROXY)),
     ("envoy_cluster_membership_excluded", Nothing(PROXY)),
     ("envoy_cluster_membership_total", Nothing(PROXY)),
@@ -163,13 +185,31 @@ pub const WORKLOADS: &[(&str, &str)] = &[
     ("coredns-66bff467f8-58qvv", "kube-system/coredns"),
     ("coredns-66bff467f8-szddj", "kube-system/coredns"),
     ("etcd-minikube", "kube-system/Pod/etcd-minikube"),
-    ("kube-apiserver-minikube", "kube-system/Pod/kube-apiserver-minikube"),
-    ("kube-controller-manager-minikube", "kube-system/Pod/kube-controller-manager-minikube"),
-    ("otelcol-786b94f3-67cf69944f-6zv25", "default/otelcol-786b94f3"),
+    (
+        "kube-apiserver-minikube",
+        "kube-system/Pod/kube-apiserver-minikube",
+    ),
+    (
+        "kube-controller-manager-minikube",
+        "kube-system/Pod/kube-controller-manager-minikube",
+    ),
+    (
+        "otelcol-786b94f3-67cf69944f-6zv25",
+        "default/otelcol-786b94f3",
+    ),
     ("otelcol-786b94f3", "default/otelcol-786b94f3"),
-    ("test-k8scluster-receiver-cronjob-28839771-llccr", "default/CronJob/test-k8scluster-receiver-cronjob"),
-    ("test-k8scluster-receiver-statefulset-0", "default/StatefulSet/test-k8scluster-receiver-statefulset"),
-    ("test-k8scluster-receiver-statefulset", "default/StatefulSet/test-k8scluster-receiver-statefulset"),
+    (
+        "test-k8scluster-receiver-cronjob-28839771-llccr",
+        "default/CronJob/test-k8scluster-receiver-cronjob",
+    ),
+    (
+        "test-k8scluster-receiver-statefulset-0",
+        "default/StatefulSet/test-k8scluster-receiver-statefulset",
+    ),
+    (
+        "test-k8scluster-receiver-statefulset",
+        "default/StatefulSet/test-k8scluster-receiver-statefulset",
+    ),
     ("coredns-7db6d8ff4d-5kh78", "kube-system/coredns"),
     ("kindnet", "kube-system/DaemonSet/kindnet"),
     ("coredns", "kube-system/coredns"),

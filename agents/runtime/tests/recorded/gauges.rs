@@ -1,4 +1,5 @@
-//! Checks that every recorded metric point has the expected measure, value and workload, or a stated reason for being unused.
+//! Checks that every recorded metric point has the expected measure, value and workload, or a
+//! stated reason for being unused.
 
 use super::expected::{Expectation, METRICS, WORKLOADS};
 use super::{detector, read, text, workload};
@@ -36,27 +37,58 @@ fn number(value: &Value) -> Option<f64> {
 
 /// The workload of the first attribute of a resource that names one.
 fn expected_workload(resource: &Value) -> &'static str {
-    let names = ["k8s.pod.name", "k8s.deployment.name", "k8s.statefulset.name", "k8s.daemonset.name", "tlscheck.target", "service.name"];
-    let attribute = |name: &str| list(resource, "attributes").iter().find(|pair| pair["key"] == name)?["value"]["stringValue"].as_str();
-    let found = names.iter().find_map(|name| attribute(name)).and_then(|name| WORKLOADS.iter().find(|(known, _)| *known == name));
+    let names = [
+        "k8s.pod.name",
+        "k8s.deployment.name",
+        "k8s.statefulset.name",
+        "k8s.daemonset.name",
+        "tlscheck.target",
+        "service.name",
+    ];
+    let attribute = |name: &str| {
+        list(resource, "attributes")
+            .iter()
+            .find(|pair| pair["key"] == name)?["value"]["stringValue"]
+            .as_str()
+    };
+    let found = names
+        .iter()
+        .find_map(|name| attribute(name))
+        .and_then(|name| WORKLOADS.iter().find(|(known, _)| *known == name));
     found.map_or("nameless", |(_, workload)| workload)
 }
 
-/// Reads the workload, measure and value of each point directly from the JSON. Also counts the request metrics and all points.
+/// Reads the workload, measure and value of each point directly from the JSON. Also counts the
+/// request metrics and all points.
 fn expected(body: &str) -> (Vec<String>, usize, usize) {
     let body: Value = serde_json::from_str(body).unwrap();
     let (mut rows, mut calls, mut all) = (Vec::new(), 0, 0);
     for resource in list(&body, "resourceMetrics") {
-        for metric in list(resource, "scopeMetrics").iter().flat_map(|scope| list(scope, "metrics")) {
+        for metric in list(resource, "scopeMetrics")
+            .iter()
+            .flat_map(|scope| list(scope, "metrics"))
+        {
             let name = metric["name"].as_str().unwrap();
-            let expectation = METRICS.iter().find(|(known, _)| *known == name).unwrap_or_else(|| panic!("{name} is not accounted for")).1;
-            let points = ["gauge", "sum", "histogram"].iter().flat_map(|kind| list(&metric[*kind], "dataPoints"));
+            let expectation = METRICS
+                .iter()
+                .find(|(known, _)| *known == name)
+                .unwrap_or_else(|| panic!("{name} is not accounted for"))
+                .1;
+            let points = ["gauge", "sum", "histogram"]
+                .iter()
+                .flat_map(|kind| list(&metric[*kind], "dataPoints"));
             for point in points {
                 all += 1;
                 match expectation {
                     Expectation::Value(measure) => {
-                        let value = number(&point["asDouble"]).or_else(|| number(&point["asInt"])).or_else(|| number(&point["sum"]));
-                        rows.push(format!("{} {measure:?} {}", expected_workload(&resource["resource"]), value.unwrap()));
+                        let value = number(&point["asDouble"])
+                            .or_else(|| number(&point["asInt"]))
+                            .or_else(|| number(&point["sum"]));
+                        rows.push(format!(
+                            "{} {measure:?} {}",
+                            expected_workload(&resource["resource"]),
+                            value.unwrap()
+                        ));
                     }
                     Expectation::Calls => calls += 1,
                     Expectation::Nothing(reason) => assert!(!reason.is_empty()),
@@ -77,9 +109,16 @@ fn parsed_points_match_recordings() {
         let (expected, expected_calls, all) = expected(&body);
         let (mut rows, mut calls) = (Vec::new(), 0);
         for signal in read(&body) {
-            let Signal::Metric(point) = &signal else { panic!("{signal:?}") };
+            let Signal::Metric(point) = &signal else {
+                panic!("{signal:?}")
+            };
             match meaning(point) {
-                Meaning::Reading(reading) => rows.push(format!("{} {:?} {}", workload(&detector, &signal), reading.measure, reading.value)),
+                Meaning::Reading(reading) => rows.push(format!(
+                    "{} {:?} {}",
+                    workload(&detector, &signal),
+                    reading.measure,
+                    reading.value
+                )),
                 Meaning::Calls(_) => calls += 1,
                 Meaning::Redundant | Meaning::Unknown => {}
             }
@@ -88,7 +127,10 @@ fn parsed_points_match_recordings() {
         assert_eq!(rows, expected, "{file}");
         assert_eq!(calls, expected_calls, "{file}");
         let share = 100 * (rows.len() + calls) / all;
-        println!("{file}: {} of {all} points have a measure, {share} %", rows.len() + calls);
+        println!(
+            "{file}: {} of {all} points have a measure, {share} %",
+            rows.len() + calls
+        );
         assert!(share >= least, "{file}: {share} %");
         (measured, total) = (measured + rows.len() + calls, total + all);
     }

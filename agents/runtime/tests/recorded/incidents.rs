@@ -17,8 +17,12 @@ const TICK_MS: i64 = 5_000;
 /// The number of ticks between two diagnoses, as in an agent.
 const TICKS: u64 = 3;
 
-static ENGINE: LazyLock<EvidenceEngine> =
-    LazyLock::new(|| EvidenceEngine::new(Arc::new(Retriever::new(shipped(), None).unwrap()), Settings::default()));
+static ENGINE: LazyLock<EvidenceEngine> = LazyLock::new(|| {
+    EvidenceEngine::new(
+        Arc::new(Retriever::new(shipped(), None).unwrap()),
+        Settings::default(),
+    )
+});
 
 /// The detection and correlation of one cluster.
 pub struct Watch {
@@ -74,12 +78,18 @@ impl Watch {
 
     /// Returns the severities of the open incidents.
     pub fn severities(&self) -> Vec<Severity> {
-        self.correlator.open().map(|incident| incident.severity).collect()
+        self.correlator
+            .open()
+            .map(|incident| incident.severity)
+            .collect()
     }
 
     /// Returns the services of the open incidents.
     pub fn open(&self) -> Vec<String> {
-        self.correlator.open().map(|incident| format!("{}/{}", incident.service.namespace, incident.service.name)).collect()
+        self.correlator
+            .open()
+            .map(|incident| format!("{}/{}", incident.service.namespace, incident.service.name))
+            .collect()
     }
 
     fn diagnose(&mut self, now: Timestamp) {
@@ -90,26 +100,44 @@ impl Watch {
             graph: Arc::new(self.graph.clone()),
             facts: None,
             changes: self.detector.changes(now.plus_ms(-1_200_000)),
-            readings: self.detector.services().map(|service| (service.clone(), self.detector.readings(service, now))).collect(),
+            readings: self
+                .detector
+                .services()
+                .map(|service| (service.clone(), self.detector.readings(service, now)))
+                .collect(),
             now,
             reliability: Default::default(),
             post_mortems: Arc::default(),
         };
-        let verdicts = self.correlator.open().map(|incident| (now, ENGINE.diagnose_now(incident, &context).unwrap().verdict));
+        let verdicts = self.correlator.open().map(|incident| {
+            (
+                now,
+                ENGINE.diagnose_now(incident, &context).unwrap().verdict,
+            )
+        });
         self.verdicts.extend(verdicts);
     }
 
     fn tick(&mut self) {
         let now = self.now.expect("a signal came first");
         let anomalies = self.detector.tick(now);
-        self.correlator.set_reporting_interval(self.detector.interval_ms());
-        self.correlator.set_monitored_services(self.detector.monitored_services(now));
+        self.correlator
+            .set_reporting_interval(self.detector.interval_ms());
+        self.correlator
+            .set_monitored_services(self.detector.monitored_services(now));
         let name = |a: &Anomaly| format!("{}/{}", a.service.namespace, a.service.name);
-        self.seen.extend(anomalies.iter().map(|a| (name(a), a.symptom)));
-        for event in self.correlator.ingest(&anomalies, &self.graph, None, now, now) {
+        self.seen
+            .extend(anomalies.iter().map(|a| (name(a), a.symptom)));
+        for event in self
+            .correlator
+            .ingest(&anomalies, &self.graph, None, now, now)
+        {
             if let IncidentEvent::Opened(incident) = event {
                 self.first_opened.get_or_insert(now);
-                self.opened.push((format!("{}/{}", incident.service.namespace, incident.service.name), incident.symptoms()));
+                self.opened.push((
+                    format!("{}/{}", incident.service.namespace, incident.service.name),
+                    incident.symptoms(),
+                ));
             }
         }
         self.ticks += 1;
@@ -125,8 +153,22 @@ impl Watch {
 fn detects_oom_kill_without_termination_reason() {
     let mut watch = Watch::new();
     watch.play(signals("otel/metrics/built-oom-kill.json"));
-    assert!(watch.seen.contains(&("shop/checkout".to_owned(), Symptom::OomKilled)), "{:?}", watch.seen);
-    assert!(watch.opened.iter().all(|(service, _)| service == "shop/checkout") && !watch.opened.is_empty(), "{:?}", watch.opened);
+    assert!(
+        watch
+            .seen
+            .contains(&("shop/checkout".to_owned(), Symptom::OomKilled)),
+        "{:?}",
+        watch.seen
+    );
+    assert!(
+        watch
+            .opened
+            .iter()
+            .all(|(service, _)| service == "shop/checkout")
+            && !watch.opened.is_empty(),
+        "{:?}",
+        watch.opened
+    );
 }
 
 #[test]
@@ -134,9 +176,24 @@ fn detects_oom_kill_without_termination_reason() {
 fn attributes_expiring_certificate_to_host() {
     let mut watch = Watch::new();
     watch.play(signals("otel/metrics/built-tlscheck.json"));
-    assert_eq!(watch.opened, [("/api.example.com".to_owned(), vec![Symptom::CertificateExpiring])], "two days are left");
-    let lost: Vec<_> = watch.detector.unattributed().map(|lost| (lost.sender, lost.reason.as_str(), lost.signals)).collect();
-    assert_eq!(lost, [("tlscheck.*".to_owned(), "nameless", 1)], "a file is no host");
+    assert_eq!(
+        watch.opened,
+        [(
+            "/api.example.com".to_owned(),
+            vec![Symptom::CertificateExpiring]
+        )],
+        "two days are left"
+    );
+    let lost: Vec<_> = watch
+        .detector
+        .unattributed()
+        .map(|lost| (lost.sender, lost.reason.as_str(), lost.signals))
+        .collect();
+    assert_eq!(
+        lost,
+        [("tlscheck.*".to_owned(), "nameless", 1)],
+        "a file is no host"
+    );
 }
 
 /// Returns the signals of a file with one request per line.

@@ -31,9 +31,13 @@ fn text(path: &str) -> String {
 
 /// Parses a request like the gateway, and asserts that nothing is rejected.
 fn read(body: &str) -> Vec<Signal> {
-    let (batches, rejected) = normalise_json(body.as_bytes(), &"east".into(), RECEIVED).unwrap_or_else(|error| panic!("{error}"));
+    let (batches, rejected) = normalise_json(body.as_bytes(), &"east".into(), RECEIVED)
+        .unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(rejected.count, 0, "{}", rejected.message());
-    batches.into_iter().flat_map(|batch| batch.signals).collect()
+    batches
+        .into_iter()
+        .flat_map(|batch| batch.signals)
+        .collect()
 }
 
 fn signals(path: &str) -> Vec<Signal> {

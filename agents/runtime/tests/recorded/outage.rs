@@ -1,4 +1,5 @@
-//! Two services report once a minute with default SDK settings. The incident must name the slow service, not its caller.
+//! Two services report once a minute with default SDK settings. The incident must name the slow
+//! service, not its caller.
 
 use super::incidents::Watch;
 use super::signals;
@@ -10,28 +11,36 @@ const MINUTE_MS: i64 = 60_000;
 /// Durations of the two periods, in minutes.
 const QUIET: u64 = 30;
 const OUTAGE: u64 = 6;
-/// Number of histogram buckets by which latency rises in the outage, which is about a factor of ten.
+/// Number of histogram buckets by which latency rises in the outage, which is about a factor of
+/// ten.
 const SLOWER: usize = 5;
 
-/// Returns the cumulative metrics after `minute` repetitions of a recording's first export. The last `slow` repetitions have higher latency.
+/// Returns the cumulative metrics after `minute` repetitions of a recording's first export. The
+/// last `slow` repetitions have higher latency.
 fn report(file: &str, minute: u64, phase_s: i64, slow: u64) -> Vec<Signal> {
     let recorded = signals(&format!("otel/metrics/{file}.json"));
     let first = recorded.iter().map(Signal::at).min().unwrap();
-    let grown = recorded.into_iter().filter(|signal| signal.at() == first).map(|mut signal| {
-        if let Signal::Metric(point) = &mut signal {
-            point.at = Timestamp(first.0 + minute as i64 * MINUTE_MS + phase_s * 1_000);
-            if let MetricValue::Histogram { counts, count, sum, .. } = &mut point.value {
-                let once = counts.clone();
-                counts.iter_mut().for_each(|count| *count *= minute - slow);
-                for (bucket, count) in once.iter().enumerate() {
-                    let slower = (bucket + SLOWER).min(counts.len() - 2);
-                    counts[slower] += count * slow;
+    let grown = recorded
+        .into_iter()
+        .filter(|signal| signal.at() == first)
+        .map(|mut signal| {
+            if let Signal::Metric(point) = &mut signal {
+                point.at = Timestamp(first.0 + minute as i64 * MINUTE_MS + phase_s * 1_000);
+                if let MetricValue::Histogram {
+                    counts, count, sum, ..
+                } = &mut point.value
+                {
+                    let once = counts.clone();
+                    counts.iter_mut().for_each(|count| *count *= minute - slow);
+                    for (bucket, count) in once.iter().enumerate() {
+                        let slower = (bucket + SLOWER).min(counts.len() - 2);
+                        counts[slower] += count * slow;
+                    }
+                    (*count, *sum) = (*count * minute, *sum * minute as f64);
                 }
-                (*count, *sum) = (*count * minute, *sum * minute as f64);
             }
-        }
-        signal
-    });
+            signal
+        });
     grown.collect()
 }
 
@@ -41,13 +50,31 @@ fn blames_slow_callee_in_any_report_order() {
     // `storefront` calls `catalog`, as their traces show.
     for (caller_s, callee_s) in [(0, 30), (30, 0), (10, 10)] {
         let mut watch = Watch::new();
-        watch.graph.observe_call(&ServiceId::new("east", "", "storefront"), &ServiceId::new("east", "", "catalog"), Timestamp(0), 1);
+        watch.graph.observe_call(
+            &ServiceId::new("east", "", "storefront"),
+            &ServiceId::new("east", "", "catalog"),
+            Timestamp(0),
+            1,
+        );
         for minute in 1..=QUIET + OUTAGE {
             let slow = minute.saturating_sub(QUIET);
-            let both = [report("python-flask", minute, caller_s, slow), report("python-fastapi", minute, callee_s, slow)].concat();
+            let both = [
+                report("python-flask", minute, caller_s, slow),
+                report("python-fastapi", minute, callee_s, slow),
+            ]
+            .concat();
             watch.play(both);
-            assert!(slow > 0 || watch.seen.is_empty(), "minute {minute}: {:?}", watch.seen);
+            assert!(
+                slow > 0 || watch.seen.is_empty(),
+                "minute {minute}: {:?}",
+                watch.seen
+            );
         }
-        assert_eq!(watch.open(), ["/catalog"], "reports at {caller_s} and {callee_s} s: {:?}", watch.opened);
+        assert_eq!(
+            watch.open(),
+            ["/catalog"],
+            "reports at {caller_s} and {callee_s} s: {:?}",
+            watch.opened
+        );
     }
 }

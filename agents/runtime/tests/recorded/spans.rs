@@ -11,30 +11,54 @@ use picket_detection::edges::EdgeFinder;
 use std::collections::BTreeMap;
 
 fn calls(files: &[&str]) -> Vec<String> {
-    let (mut detector, mut finder, mut graph) = (detector(), EdgeFinder::default(), ServiceGraph::default());
+    let (mut detector, mut finder, mut graph) =
+        (detector(), EdgeFinder::default(), ServiceGraph::default());
     for signal in files.iter().flat_map(|file| signals(file)) {
         detector.observe(&signal);
         finder.observe(&signal, &mut graph, &detector);
     }
     let name = |id: &ServiceId| format!("{}/{}", id.namespace, id.name);
-    graph.snapshot().calls.iter().map(|call| format!("{} → {}", name(&call.caller), name(&call.callee))).collect()
+    graph
+        .snapshot()
+        .calls
+        .iter()
+        .map(|call| format!("{} → {}", name(&call.caller), name(&call.callee)))
+        .collect()
 }
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn the_traces_of_five_programs_join_into_one_graph() {
-    let files = ["node-express", "node-grpc-server", "python-flask", "python-fastapi", "python-grpc-server"];
+    let files = [
+        "node-express",
+        "node-grpc-server",
+        "python-flask",
+        "python-fastapi",
+        "python-grpc-server",
+    ];
     let files = files.map(|file| format!("otel/traces/{file}.json"));
-    let expected = ["/catalog → /pricing", "/gateway → /shipping", "/gateway → /storefront", "/storefront → /catalog"];
+    let expected = [
+        "/catalog → /pricing",
+        "/gateway → /shipping",
+        "/gateway → /storefront",
+        "/storefront → /catalog",
+    ];
     assert_eq!(calls(&files.each_ref().map(String::as_str)), expected);
 }
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn builds_graph_from_flows_and_connectors() {
-    let expected = ["shop/checkout → shop/StatefulSet/orders-db", "shop/gateway → kube-system/coredns", "shop/gateway → shop/checkout"];
+    let expected = [
+        "shop/checkout → shop/StatefulSet/orders-db",
+        "shop/gateway → kube-system/coredns",
+        "shop/gateway → shop/checkout",
+    ];
     assert_eq!(calls(&["otel/metrics/built-obi-flows.json"]), expected);
-    assert_eq!(calls(&["otel/metrics/servicegraph.json"]), ["/foo-server → /bar-requester"]);
+    assert_eq!(
+        calls(&["otel/metrics/servicegraph.json"]),
+        ["/foo-server → /bar-requester"]
+    );
 }
 
 #[test]
@@ -43,10 +67,21 @@ fn attributes_spans_by_container_id() {
     let mut detector = detector();
     let all = signals("otel/traces/node-express.json");
     let sent = all[0].resource().attributes["container.id"].clone();
-    let pod = PodNames { containers: vec![sent], ..PodNames::default() };
+    let pod = PodNames {
+        containers: vec![sent],
+        ..PodNames::default()
+    };
     let pods = BTreeMap::from([("edge-7d4b9c6f5-x2x9k".to_owned(), pod)]);
-    detector.register_workload(WorkloadNames { workload: ServiceId::new("east", "shop", "edge"), pods, ..WorkloadNames::default() });
-    assert!(all.iter().all(|signal| workload(&detector, signal) == "shop/edge"), "it calls itself gateway");
+    detector.register_workload(WorkloadNames {
+        workload: ServiceId::new("east", "shop", "edge"),
+        pods,
+        ..WorkloadNames::default()
+    });
+    assert!(
+        all.iter()
+            .all(|signal| workload(&detector, signal) == "shop/edge"),
+        "it calls itself gateway"
+    );
 }
 
 /// Replays the spans of a gRPC server without metrics once a minute, then slows them down.
@@ -69,5 +104,8 @@ fn a_slow_service_without_metrics_is_found_by_its_spans() {
     watch.play((0..30).flat_map(|n| minute(n, 1)).collect());
     assert!(watch.seen.is_empty(), "{:?}", watch.seen);
     watch.play((30..36).flat_map(|n| minute(n, 40)).collect());
-    assert_eq!(watch.seen.into_iter().collect::<Vec<_>>(), [("/pricing".to_owned(), Symptom::LatencyHigh)]);
+    assert_eq!(
+        watch.seen.into_iter().collect::<Vec<_>>(),
+        [("/pricing".to_owned(), Symptom::LatencyHigh)]
+    );
 }

@@ -40,7 +40,11 @@ impl LeaseOptions {
     pub fn new(mut scopes: Vec<Scope>) -> Self {
         scopes.sort();
         scopes.dedup();
-        Self { scopes, ttl_ms: 60_000, terms: Terms::default() }
+        Self {
+            scopes,
+            ttl_ms: 60_000,
+            terms: Terms::default(),
+        }
     }
 }
 
@@ -90,7 +94,10 @@ impl LeaseGuard {
     pub async fn acquire(client: &CoordinatorClient, options: LeaseOptions) -> PortResult<Self> {
         check(&options)?;
         let sent = Instant::now();
-        let command = Command::AcquireLease { scopes: options.scopes.clone(), ttl_ms: options.ttl_ms };
+        let command = Command::AcquireLease {
+            scopes: options.scopes.clone(),
+            ttl_ms: options.ttl_ms,
+        };
         let (tokens, granted) = parse_grant(client.submit_once(command).await?)?;
         Self::hold(client, &options, sent, tokens, granted).await
     }
@@ -100,10 +107,18 @@ impl LeaseGuard {
     ///
     /// # Errors
     /// Same as [`LeaseGuard::acquire`], except that a leased scope only delays the call.
-    pub async fn queue(client: &CoordinatorClient, options: LeaseOptions, priority: LeasePriority) -> PortResult<Self> {
+    pub async fn queue(
+        client: &CoordinatorClient,
+        options: LeaseOptions,
+        priority: LeasePriority,
+    ) -> PortResult<Self> {
         check(&options)?;
         let request = client.next_id();
-        let command = Command::QueueLease { scopes: options.scopes.clone(), ttl_ms: options.ttl_ms, priority };
+        let command = Command::QueueLease {
+            scopes: options.scopes.clone(),
+            ttl_ms: options.ttl_ms,
+            priority,
+        };
         loop {
             match client.submit(request.clone(), command.clone()).await {
                 Ok(Answer::Waiting { .. }) => tokio::time::sleep(QUEUE_POLL).await,
@@ -116,7 +131,11 @@ impl LeaseGuard {
                 }
                 // Whether the poll arrived or not, the next one finds the place in
                 // the queue or the lease.
-                Err(PortError::Timeout { .. } | PortError::Unavailable { .. } | PortError::Full { .. }) => {
+                Err(
+                    PortError::Timeout { .. }
+                    | PortError::Unavailable { .. }
+                    | PortError::Full { .. },
+                ) => {
                     tokio::time::sleep(QUEUE_POLL).await;
                 }
                 Err(error) => return Err(error),
@@ -124,9 +143,15 @@ impl LeaseGuard {
         }
     }
 
-    async fn renew_and_hold(client: &CoordinatorClient, options: &LeaseOptions, tokens: BTreeMap<Scope, FencingToken>) -> PortResult<Self> {
+    async fn renew_and_hold(
+        client: &CoordinatorClient,
+        options: &LeaseOptions,
+        tokens: BTreeMap<Scope, FencingToken>,
+    ) -> PortResult<Self> {
         let sent = Instant::now();
-        let Some(renewal) = renewal(&tokens, options.ttl_ms) else { return Err(no_tokens()) };
+        let Some(renewal) = renewal(&tokens, options.ttl_ms) else {
+            return Err(no_tokens());
+        };
         let (tokens, granted) = parse_grant(client.submit_once(renewal).await?)?;
         Self::hold(client, options, sent, tokens, granted).await
     }
@@ -139,12 +164,26 @@ impl LeaseGuard {
         granted: Granted,
     ) -> PortResult<Self> {
         let tenure = Tenure::begin(options.terms, options.ttl_ms, sent, granted);
-        let Some(renewal) = renewal(&tokens, options.ttl_ms) else { return Err(no_tokens()) };
+        let Some(renewal) = renewal(&tokens, options.ttl_ms) else {
+            return Err(no_tokens());
+        };
         let (sender, state) = watch::channel(LeaseState { tenure, lost: None });
         let stop = CancellationToken::new();
-        let renewer = Renewer { client: client.clone(), renewal, state: sender, stop: stop.clone() };
+        let renewer = Renewer {
+            client: client.clone(),
+            renewal,
+            state: sender,
+            stop: stop.clone(),
+        };
         let renewing = tokio::spawn(renewer.run());
-        Ok(Self { client: client.clone(), tokens, state, stop, renewing, released: false })
+        Ok(Self {
+            client: client.clone(),
+            tokens,
+            state,
+            stop,
+            renewing,
+            released: false,
+        })
     }
 
     /// Returns one fencing token per scope. Every write under the lease must carry
@@ -167,7 +206,10 @@ impl LeaseGuard {
         if state.lost.is_some() {
             return Duration::ZERO;
         }
-        state.tenure.until().saturating_duration_since(Instant::now())
+        state
+            .tenure
+            .until()
+            .saturating_duration_since(Instant::now())
     }
 
     /// Returns when the lease ends because a request with higher priority is waiting. Finish the
@@ -181,7 +223,9 @@ impl LeaseGuard {
     /// it. Returns `None` if the lease is lost without a notice.
     pub async fn noticed(&self) -> Option<Instant> {
         let mut state = self.state.clone();
-        let changed = state.wait_for(|s| s.lost.is_some() || s.tenure.notice().is_some()).await;
+        let changed = state
+            .wait_for(|s| s.lost.is_some() || s.tenure.notice().is_some())
+            .await;
         changed.ok().and_then(|s| s.tenure.notice())
     }
 
@@ -225,7 +269,11 @@ impl LeaseGuard {
 impl Drop for LeaseGuard {
     fn drop(&mut self) {
         self.end();
-        if let (false, Some(command), Ok(runtime)) = (self.released, release(&self.tokens), tokio::runtime::Handle::try_current()) {
+        if let (false, Some(command), Ok(runtime)) = (
+            self.released,
+            release(&self.tokens),
+            tokio::runtime::Handle::try_current(),
+        ) {
             let client = self.client.clone();
             // If this fails, the lease ends by its TTL.
             let _releasing = runtime.spawn(async move { client.submit_once(command).await });
@@ -266,8 +314,20 @@ impl Renewer {
         loop {
             let sent = Instant::now();
             match self.client.submit_once(self.renewal.clone()).await {
-                Ok(Answer::Leased { expires_at, preempt_at, .. }) => {
-                    self.state.send_modify(|s| s.tenure.confirm(sent, Granted { expires_at, preempt_at }));
+                Ok(Answer::Leased {
+                    expires_at,
+                    preempt_at,
+                    ..
+                }) => {
+                    self.state.send_modify(|s| {
+                        s.tenure.confirm(
+                            sent,
+                            Granted {
+                                expires_at,
+                                preempt_at,
+                            },
+                        )
+                    });
                     return Ok(());
                 }
                 Ok(Answer::Refused { violations }) => return Err(violations),
@@ -292,24 +352,57 @@ fn check(options: &LeaseOptions) -> PortResult<()> {
 
 fn parse_grant(answer: Answer) -> PortResult<(BTreeMap<Scope, FencingToken>, Granted)> {
     match answer {
-        Answer::Leased { tokens, expires_at, preempt_at } => Ok((tokens, Granted { expires_at, preempt_at })),
+        Answer::Leased {
+            tokens,
+            expires_at,
+            preempt_at,
+        } => Ok((
+            tokens,
+            Granted {
+                expires_at,
+                preempt_at,
+            },
+        )),
         Answer::Refused { violations } => {
-            let why = violations.iter().map(|v| v.reason.as_str()).collect::<Vec<_>>().join("; ");
+            let why = violations
+                .iter()
+                .map(|v| v.reason.as_str())
+                .collect::<Vec<_>>()
+                .join("; ");
             Err(PortError::refused("the lease", why))
         }
-        other => Err(PortError::Damaged { what: "the answer to a lease".to_owned(), why: format!("{other:?}") }),
+        other => Err(PortError::Damaged {
+            what: "the answer to a lease".to_owned(),
+            why: format!("{other:?}"),
+        }),
     }
 }
 
 fn no_tokens() -> PortError {
-    PortError::Damaged { what: "the answer to a lease".to_owned(), why: "it has no tokens".to_owned() }
+    PortError::Damaged {
+        what: "the answer to a lease".to_owned(),
+        why: "it has no tokens".to_owned(),
+    }
 }
 
 /// One scope and its token identify the whole lease.
 fn renewal(tokens: &BTreeMap<Scope, FencingToken>, ttl_ms: i64) -> Option<Command> {
-    tokens.iter().next().map(|(scope, token)| Command::RenewLease { scope: scope.clone(), token: *token, ttl_ms })
+    tokens
+        .iter()
+        .next()
+        .map(|(scope, token)| Command::RenewLease {
+            scope: scope.clone(),
+            token: *token,
+            ttl_ms,
+        })
 }
 
 fn release(tokens: &BTreeMap<Scope, FencingToken>) -> Option<Command> {
-    tokens.iter().next().map(|(scope, token)| Command::ReleaseLease { scope: scope.clone(), token: *token })
+    tokens
+        .iter()
+        .next()
+        .map(|(scope, token)| Command::ReleaseLease {
+            scope: scope.clone(),
+            token: *token,
+        })
 }

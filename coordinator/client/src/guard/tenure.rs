@@ -41,7 +41,12 @@ pub struct Terms {
 
 impl Default for Terms {
     fn default() -> Self {
-        Self { drift: 0.01, clock_jump_ms: 2_000, preempt_grace_ms: 5_000, preempt_grace_max_ms: 60_000 }
+        Self {
+            drift: 0.01,
+            clock_jump_ms: 2_000,
+            preempt_grace_ms: 5_000,
+            preempt_grace_max_ms: 60_000,
+        }
     }
 }
 
@@ -50,7 +55,10 @@ impl Terms {
     /// if the TTL is too short.
     #[must_use]
     pub fn reliance(&self, ttl_ms: i64) -> Duration {
-        let notice_ms = (ttl_ms / 2).clamp(self.preempt_grace_ms, self.preempt_grace_max_ms.max(self.preempt_grace_ms));
+        let notice_ms = (ttl_ms / 2).clamp(
+            self.preempt_grace_ms,
+            self.preempt_grace_max_ms.max(self.preempt_grace_ms),
+        );
         self.shortened(ttl_ms.min(notice_ms))
     }
 
@@ -89,7 +97,14 @@ impl Tenure {
     #[must_use]
     pub fn begin(terms: Terms, ttl_ms: i64, sent: Instant, granted: Granted) -> Self {
         let clock = (sent, granted.expires_at.plus_ms(ttl_ms.saturating_neg()));
-        let mut tenure = Self { terms, ttl_ms, until: sent, confirmed: sent, clock, notice: None };
+        let mut tenure = Self {
+            terms,
+            ttl_ms,
+            until: sent,
+            confirmed: sent,
+            clock,
+            notice: None,
+        };
         tenure.confirm(sent, granted);
         tenure
     }
@@ -99,12 +114,18 @@ impl Tenure {
         self.confirmed = sent;
         if let Some(at) = granted.preempt_at {
             let (when, coordinator_time) = self.clock;
-            let ends = when + self.terms.shortened(at.min(granted.expires_at).since_ms(coordinator_time));
+            let ends = when
+                + self
+                    .terms
+                    .shortened(at.min(granted.expires_at).since_ms(coordinator_time));
             self.notice = Some(ends);
             // A notice never shortens what was already guaranteed.
             self.until = self.until.max(ends);
         } else {
-            self.clock = (sent, granted.expires_at.plus_ms(self.ttl_ms.saturating_neg()));
+            self.clock = (
+                sent,
+                granted.expires_at.plus_ms(self.ttl_ms.saturating_neg()),
+            );
             self.notice = None;
             self.until = self.until.max(sent + self.terms.reliance(self.ttl_ms));
         }
@@ -137,7 +158,12 @@ mod tests {
     const TTL_MS: i64 = 30_000;
 
     fn terms() -> Terms {
-        Terms { drift: 0.1, clock_jump_ms: 1_000, preempt_grace_ms: 5_000, preempt_grace_max_ms: 60_000 }
+        Terms {
+            drift: 0.1,
+            clock_jump_ms: 1_000,
+            preempt_grace_ms: 5_000,
+            preempt_grace_max_ms: 60_000,
+        }
     }
 
     fn ms(ms: u64) -> Duration {
@@ -146,19 +172,38 @@ mod tests {
 
     /// The answer if the coordinator's clock showed `now_ms` when it applied the request.
     fn at(now_ms: i64) -> Granted {
-        Granted { expires_at: Timestamp(now_ms + TTL_MS), preempt_at: None }
+        Granted {
+            expires_at: Timestamp(now_ms + TTL_MS),
+            preempt_at: None,
+        }
     }
 
     #[test]
     fn reliance_allows_for_notice_clock_jump_and_drift() {
         let terms = terms();
-        assert_eq!(terms.reliance(TTL_MS), ms(12_600), "half the TTL, because a notice may be pending; minus 1 s, minus 10 %");
-        assert_eq!(terms.reliance(6_000), ms(3_600), "not shorter than the shortest notice");
-        assert_eq!(terms.reliance(3_600_000), ms(53_100), "not longer than the longest notice");
+        assert_eq!(
+            terms.reliance(TTL_MS),
+            ms(12_600),
+            "half the TTL, because a notice may be pending; minus 1 s, minus 10 %"
+        );
+        assert_eq!(
+            terms.reliance(6_000),
+            ms(3_600),
+            "not shorter than the shortest notice"
+        );
+        assert_eq!(
+            terms.reliance(3_600_000),
+            ms(53_100),
+            "not longer than the longest notice"
+        );
         assert_eq!(terms.reliance(1_000), ms(0), "too short to rely on");
         let sent = Instant::now();
         let tenure = Tenure::begin(terms, TTL_MS, sent, at(1_000_000));
-        assert_eq!(tenure.until(), sent + ms(12_600), "counted from when the request was sent");
+        assert_eq!(
+            tenure.until(),
+            sent + ms(12_600),
+            "counted from when the request was sent"
+        );
         assert_eq!(tenure.renew_at(), sent + ms(4_200));
         assert_eq!(tenure.notice(), None);
     }
@@ -180,10 +225,17 @@ mod tests {
         let mut tenure = Tenure::begin(terms(), TTL_MS, sent, at(1_000_000));
         tenure.confirm(sent + ms(4_000), at(1_004_000));
         // The coordinator gave notice at 1_006_000, for 15 s.
-        let noticed = Granted { expires_at: Timestamp(1_021_000), preempt_at: Some(Timestamp(1_021_000)) };
+        let noticed = Granted {
+            expires_at: Timestamp(1_021_000),
+            preempt_at: Some(Timestamp(1_021_000)),
+        };
         tenure.confirm(sent + ms(8_000), noticed);
         let ends = sent + ms(4_000) + ms(14_400);
-        assert_eq!((tenure.until(), tenure.notice()), (ends, Some(ends)), "17 s after 1_004_000, minus 1 s, minus 10 %");
+        assert_eq!(
+            (tenure.until(), tenure.notice()),
+            (ends, Some(ends)),
+            "17 s after 1_004_000, minus 1 s, minus 10 %"
+        );
         // Renewing does not extend the lease.
         tenure.confirm(sent + ms(12_000), noticed);
         assert_eq!(tenure.until(), ends);
@@ -198,15 +250,24 @@ mod tests {
     fn holder_always_stops_before_the_lease_expires() {
         for case in 0..2_000u64 {
             let draw = |salt: u64, below: u64| {
-                (case.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(salt * 1_442_695_040_888_963_407) >> 33) % below
+                (case
+                    .wrapping_mul(6_364_136_223_846_793_005)
+                    .wrapping_add(salt * 1_442_695_040_888_963_407)
+                    >> 33)
+                    % below
             };
             let (delay, jump, fast) = (draw(1, 5_000), draw(2, 1_001), draw(3, 100));
             let ttl_ms = 1_000 + draw(4, 120_000) as i64;
             let sent = Instant::now();
             // The coordinator's clock, which runs faster than ours by `fast` per mille.
-            let clock = |after: Duration| 5_000_000.0 + after.as_secs_f64() * 1_000.0 * (1.0 + fast as f64 / 1_000.0);
+            let clock = |after: Duration| {
+                5_000_000.0 + after.as_secs_f64() * 1_000.0 * (1.0 + fast as f64 / 1_000.0)
+            };
             let applied = clock(ms(delay)) as i64;
-            let granted = Granted { expires_at: Timestamp(applied + ttl_ms), preempt_at: None };
+            let granted = Granted {
+                expires_at: Timestamp(applied + ttl_ms),
+                preempt_at: None,
+            };
             let tenure = Tenure::begin(terms(), ttl_ms, sent, granted);
             let relied = tenure.until() - sent;
             // The worst case: notice is given right after the grant, and a new

@@ -59,16 +59,25 @@ pub(crate) struct RecentAction {
 
 impl RecentActivity {
     pub(crate) fn prune(&mut self, before: Timestamp) {
-        while self.acts.front().is_some_and(|act| act.at <= before) || self.acts.len() > RECENT_ACTIONS_MAX {
+        while self.acts.front().is_some_and(|act| act.at <= before)
+            || self.acts.len() > RECENT_ACTIONS_MAX
+        {
             self.acts.pop_front();
         }
-        while self.failures.front().is_some_and(|at| *at <= before) || self.failures.len() > RECENT_ACTIONS_MAX {
+        while self.failures.front().is_some_and(|at| *at <= before)
+            || self.failures.len() > RECENT_ACTIONS_MAX
+        {
             self.failures.pop_front();
         }
     }
 
     /// Records a reading. A long gap starts a new series.
-    pub(crate) fn record_reading(&mut self, now: Timestamp, gap_ms: Option<i64>, facts_ttl_ms: i64) {
+    pub(crate) fn record_reading(
+        &mut self,
+        now: Timestamp,
+        gap_ms: Option<i64>,
+        facts_ttl_ms: i64,
+    ) {
         if self.watched_since.is_none() || gap_ms.is_none_or(|gap| gap > 3 * facts_ttl_ms) {
             self.watched_since = Some(now);
         }

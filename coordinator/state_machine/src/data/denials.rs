@@ -36,7 +36,10 @@ impl Denials {
     }
 
     pub(crate) fn take(&mut self, incident: &IncidentId, action: &Action) -> Option<Denial> {
-        let place = self.0.iter().position(|denial| denial.matches(incident, action))?;
+        let place = self
+            .0
+            .iter()
+            .position(|denial| denial.matches(incident, action))?;
         self.0.remove(place)
     }
 

@@ -58,7 +58,10 @@ impl Lease {
     }
 
     pub(crate) fn token_of(&self, scope: &Scope) -> Option<FencingToken> {
-        self.scopes.iter().find(|(s, _)| s == scope).map(|(_, token)| *token)
+        self.scopes
+            .iter()
+            .find(|(s, _)| s == scope)
+            .map(|(_, token)| *token)
     }
 
     pub(crate) const fn is_foreign(&self) -> bool {
@@ -150,25 +153,33 @@ impl Leases {
     }
 
     pub(crate) fn all_free(&self, scopes: &[Scope]) -> bool {
-        is_planted(Fault::LeaseGrantedWhileHeld) || scopes.iter().all(|s| !self.index.held.contains_key(s))
+        is_planted(Fault::LeaseGrantedWhileHeld)
+            || scopes.iter().all(|s| !self.index.held.contains_key(s))
     }
 
     pub(crate) fn is_held_by(&self, scope: &Scope, entry: &EntryId) -> bool {
-        self.at(scope).is_some_and(|l| matches!(&l.holder, Holder::Entry(id) if id == entry))
+        self.at(scope)
+            .is_some_and(|l| matches!(&l.holder, Holder::Entry(id) if id == entry))
     }
 
     pub(crate) fn holds_with(&self, scope: &Scope, entry: &EntryId, token: FencingToken) -> bool {
-        self.is_held_by(scope, entry) && self.at(scope).and_then(|l| l.token_of(scope)) == Some(token)
+        self.is_held_by(scope, entry)
+            && self.at(scope).and_then(|l| l.token_of(scope)) == Some(token)
     }
 
     /// Returns the lease that was granted to a queued request and is not picked up yet.
     pub(crate) fn offered_to(&self, principal: &str, request: &RequestId) -> Option<LeaseId> {
-        self.index.offered.get(&(principal.to_owned(), request.clone())).copied()
+        self.index
+            .offered
+            .get(&(principal.to_owned(), request.clone()))
+            .copied()
     }
 
     /// Returns the newest known token of a scope.
     pub(crate) fn last_token(&self, scope: &Scope) -> Option<FencingToken> {
-        self.at(scope).and_then(|l| l.token_of(scope)).or_else(|| self.index.last_of.get(scope).copied())
+        self.at(scope)
+            .and_then(|l| l.token_of(scope))
+            .or_else(|| self.index.last_of.get(scope).copied())
     }
 
     pub(crate) fn under_notice(&self) -> Vec<LeaseId> {
@@ -196,7 +207,9 @@ impl Leases {
             self.index.under_notice.insert(id);
         }
         if let (Holder::Principal(name), Some(request)) = (&lease.holder, &lease.terms.offered) {
-            self.index.offered.insert((name.clone(), request.clone()), id);
+            self.index
+                .offered
+                .insert((name.clone(), request.clone()), id);
         }
         self.index.foreign += usize::from(lease.is_foreign());
         self.live.insert(id, lease);
@@ -242,7 +255,9 @@ impl Leases {
     }
 
     pub(crate) fn set_notice(&mut self, id: LeaseId, at: Option<Timestamp>) {
-        let Some(lease) = self.live.get_mut(&id).map(Arc::make_mut) else { return };
+        let Some(lease) = self.live.get_mut(&id).map(Arc::make_mut) else {
+            return;
+        };
         lease.preempt_at = at;
         if at.is_some() {
             self.index.under_notice.insert(id);
@@ -254,7 +269,9 @@ impl Leases {
     /// Hands a granted lease to the request that was queued for it. Its length counts from now.
     pub(crate) fn pick_up(&mut self, id: LeaseId, now: Timestamp) -> Option<&Lease> {
         let lease = Arc::make_mut(self.live.get_mut(&id)?);
-        if let (Holder::Principal(name), Some(request)) = (&lease.holder, lease.terms.offered.take()) {
+        if let (Holder::Principal(name), Some(request)) =
+            (&lease.holder, lease.terms.offered.take())
+        {
             self.index.offered.remove(&(name.clone(), request));
         }
         let until = now.plus_ms(lease.terms.ttl_ms);
@@ -266,8 +283,12 @@ impl Leases {
     /// Extends the leases of other automation after a change of leader has moved the clock. It
     /// touches all of them, but this is rare.
     pub(crate) fn postpone(&mut self, ms: i64) {
-        let foreign: Vec<(LeaseId, Timestamp)> =
-            self.live.iter().filter(|(_, l)| l.is_foreign()).map(|(id, l)| (*id, l.terms.expires_at.plus_ms(ms))).collect();
+        let foreign: Vec<(LeaseId, Timestamp)> = self
+            .live
+            .iter()
+            .filter(|(_, l)| l.is_foreign())
+            .map(|(id, l)| (*id, l.terms.expires_at.plus_ms(ms)))
+            .collect();
         for (id, at) in foreign {
             self.set_expiry(id, at);
         }
@@ -293,11 +314,17 @@ impl Leases {
         for (id, lease) in &self.live {
             for (scope, _) in &lease.scopes {
                 if self.index.held.get(scope) != Some(id) {
-                    found.push(format!("{scope} has two live leases: {} holds one of them", lease.holder.name()));
+                    found.push(format!(
+                        "{scope} has two live leases: {} holds one of them",
+                        lease.holder.name()
+                    ));
                 }
             }
         }
-        let built = Self::from(Stored { live: self.live.clone(), last: self.last.clone() });
+        let built = Self::from(Stored {
+            live: self.live.clone(),
+            last: self.last.clone(),
+        });
         if found.is_empty() && built.index != self.index {
             found.push("the index of the leases is not that of the leases".to_owned());
         }

@@ -20,7 +20,9 @@ pub(crate) struct Phases {
 impl Phases {
     /// Returns the phase of an agent. Agents start in Observe.
     pub(crate) fn of(&self, agent: AgentKind) -> Phase {
-        self.by_agent.get(&agent).map_or(Phase::Observe, |s| s.phase)
+        self.by_agent
+            .get(&agent)
+            .map_or(Phase::Observe, |s| s.phase)
     }
 
     pub(crate) fn state_of(&self, agent: AgentKind) -> PhaseState {

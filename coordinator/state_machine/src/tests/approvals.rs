@@ -19,12 +19,26 @@ fn asked() -> (World, EntryId) {
 
 fn approve(w: &mut World, id: &EntryId) -> Reply {
     let (digest, stop_epoch) = (w.entry(id).digest, w.state.status().stop.epoch);
-    w.send(&human(), Command::Approve { entry: id.clone(), digest, stop_epoch })
+    w.send(
+        &human(),
+        Command::Approve {
+            entry: id.clone(),
+            digest,
+            stop_epoch,
+        },
+    )
 }
 
 fn refresh(w: &mut World, id: &EntryId) -> Reply {
     let (digest, evidence_echo) = (w.entry(id).digest, w.now);
-    w.send(&Principal::Agent(AgentKind::Sre), Command::Refresh { entry: id.clone(), digest, evidence_echo })
+    w.send(
+        &Principal::Agent(AgentKind::Sre),
+        Command::Refresh {
+            entry: id.clone(),
+            digest,
+            evidence_echo,
+        },
+    )
 }
 
 #[test]
@@ -34,15 +48,30 @@ fn approval_in_assist_leads_to_claim() {
     assert_eq!(approve(&mut w, &id), Reply::Done);
     assert_eq!(w.entry(&id).approved_by, Some("human:kim".to_owned()));
     w.read();
-    assert_eq!(refresh(&mut w, &id), Reply::Decided { entry: id.clone(), ruling: Ruling::Permitted });
+    assert_eq!(
+        refresh(&mut w, &id),
+        Reply::Decided {
+            entry: id.clone(),
+            ruling: Ruling::Permitted
+        }
+    );
     w.claim(&id);
 }
 
 #[test]
 fn denial_timeout_or_late_refresh_ends_entry() {
     let (mut w, id) = asked();
-    w.send(&human(), Command::Deny { entry: id.clone(), why: "not today".into() });
-    assert_eq!((w.at(&id), w.entry(&id).violations[0].rule), (S::Denied, L::DeniedByHuman));
+    w.send(
+        &human(),
+        Command::Deny {
+            entry: id.clone(),
+            why: "not today".into(),
+        },
+    );
+    assert_eq!(
+        (w.at(&id), w.entry(&id).violations[0].rule),
+        (S::Denied, L::DeniedByHuman)
+    );
     let (mut w, id) = asked();
     w.after_ms(15 * 60_000);
     assert_eq!(w.at(&id), S::Expired);
@@ -55,10 +84,18 @@ fn denial_timeout_or_late_refresh_ends_entry() {
 #[test]
 fn approval_is_bound_to_digest_and_stop_epoch() {
     let (mut w, id) = asked();
-    let other = Command::Approve { entry: id.clone(), digest: Digest::of(b"another"), stop_epoch: 0 };
+    let other = Command::Approve {
+        entry: id.clone(),
+        digest: Digest::of(b"another"),
+        stop_epoch: 0,
+    };
     assert_eq!(rules(w.send(&human(), other)), [L::NotAllowed]);
     let digest = w.entry(&id).digest;
-    let stale = Command::Approve { entry: id.clone(), digest, stop_epoch: 7 };
+    let stale = Command::Approve {
+        entry: id.clone(),
+        digest,
+        stop_epoch: 7,
+    };
     assert_eq!(rules(w.send(&human(), stale)), [L::Stopped]);
     assert_eq!(w.at(&id), S::AwaitingApproval);
 }
@@ -67,54 +104,142 @@ fn approval_is_bound_to_digest_and_stop_epoch() {
 fn rechecks_limits_after_approval() {
     let (mut w, id) = asked();
     approve(&mut w, &id);
-    w.facts.services.get_mut(&service("shop", 1)).unwrap().protected = true;
+    w.facts
+        .services
+        .get_mut(&service("shop", 1))
+        .unwrap()
+        .protected = true;
     w.read();
     refresh(&mut w, &id);
-    assert_eq!((w.at(&id), w.entry(&id).violations[0].rule), (S::Denied, L::Protected));
+    assert_eq!(
+        (w.at(&id), w.entry(&id).violations[0].rule),
+        (S::Denied, L::Protected)
+    );
 }
 
 #[test]
 fn severities_one_and_two_always_need_approval() {
-    let mut w = World::with(crate::Settings { approval_severities: vec![], ..settings() }, Phase::Autonomous);
+    let mut w = World::with(
+        crate::Settings {
+            approval_severities: vec![],
+            ..settings()
+        },
+        Phase::Autonomous,
+    );
     for (tier, ready) in [(1, 0), (1, 4)] {
         let facts = w.facts.services.get_mut(&service("shop", 1)).unwrap();
         (facts.tier, facts.ready) = (tier, ready);
         w.read();
         // Each proposal has its own incident, because a denial is final for its incident.
-        let (id, ruling) = w.propose(Proposal { incident: format!("inc-{ready}").into(), ..limit(service("shop", 1)) });
+        let (id, ruling) = w.propose(Proposal {
+            incident: format!("inc-{ready}").into(),
+            ..limit(service("shop", 1))
+        });
         assert_eq!(ruling, Ruling::AwaitingApproval);
-        w.send(&human(), Command::Deny { entry: id, why: "next".into() });
+        w.send(
+            &human(),
+            Command::Deny {
+                entry: id,
+                why: "next".into(),
+            },
+        );
     }
 }
 
 #[test]
 fn two_person_rule_needs_two_approvers() {
     // `limit` proposes an action of severity 3.
-    let mut w = World::with(crate::Settings { two_person_severities: vec![3], ..settings() }, Phase::Assist);
+    let mut w = World::with(
+        crate::Settings {
+            two_person_severities: vec![3],
+            ..settings()
+        },
+        Phase::Assist,
+    );
     let (id, _) = w.propose(limit(service("shop", 1)));
     assert_eq!(w.entry(&id).severity.number(), 3);
     let deadline = w.entry(&id).deadline;
-    assert_eq!(approve(&mut w, &id), Reply::Decided { entry: id.clone(), ruling: Ruling::AwaitingApproval });
+    assert_eq!(
+        approve(&mut w, &id),
+        Reply::Decided {
+            entry: id.clone(),
+            ruling: Ruling::AwaitingApproval
+        }
+    );
     let entry = w.entry(&id);
-    assert_eq!((entry.first_approved_by.as_deref(), entry.approved_by.as_deref()), (Some("human:kim"), None));
-    assert_eq!((w.at(&id), entry.deadline), (S::AwaitingApproval, deadline), "the first approval does not extend the deadline");
-    assert_eq!(rules(approve(&mut w, &id)), [L::NotAllowed], "the same person again");
-    assert_eq!(rules(refresh(&mut w, &id)), [L::NotAllowed], "one of two approvals is not enough");
+    assert_eq!(
+        (
+            entry.first_approved_by.as_deref(),
+            entry.approved_by.as_deref()
+        ),
+        (Some("human:kim"), None)
+    );
+    assert_eq!(
+        (w.at(&id), entry.deadline),
+        (S::AwaitingApproval, deadline),
+        "the first approval does not extend the deadline"
+    );
+    assert_eq!(
+        rules(approve(&mut w, &id)),
+        [L::NotAllowed],
+        "the same person again"
+    );
+    assert_eq!(
+        rules(refresh(&mut w, &id)),
+        [L::NotAllowed],
+        "one of two approvals is not enough"
+    );
     let (digest, stop_epoch) = (w.entry(&id).digest, w.state.status().stop.epoch);
     let second = Principal::Human("lee".into());
-    let other = Command::Approve { entry: id.clone(), digest: Digest::of(b"another"), stop_epoch };
-    assert_eq!(rules(w.send(&second, other)), [L::NotAllowed], "both approvals must name the same digest");
-    assert_eq!(w.send(&second, Command::Approve { entry: id.clone(), digest, stop_epoch }), Reply::Done);
+    let other = Command::Approve {
+        entry: id.clone(),
+        digest: Digest::of(b"another"),
+        stop_epoch,
+    };
+    assert_eq!(
+        rules(w.send(&second, other)),
+        [L::NotAllowed],
+        "both approvals must name the same digest"
+    );
+    assert_eq!(
+        w.send(
+            &second,
+            Command::Approve {
+                entry: id.clone(),
+                digest,
+                stop_epoch
+            }
+        ),
+        Reply::Done
+    );
     w.read();
-    assert_eq!(refresh(&mut w, &id), Reply::Decided { entry: id.clone(), ruling: Ruling::Permitted });
+    assert_eq!(
+        refresh(&mut w, &id),
+        Reply::Decided {
+            entry: id.clone(),
+            ruling: Ruling::Permitted
+        }
+    );
     w.claim(&id);
     let entry = w.entry(&id);
-    assert_eq!((entry.first_approved_by.as_deref(), entry.approved_by.as_deref()), (Some("human:kim"), Some("human:lee")));
+    assert_eq!(
+        (
+            entry.first_approved_by.as_deref(),
+            entry.approved_by.as_deref()
+        ),
+        (Some("human:kim"), Some("human:lee"))
+    );
 }
 
 #[test]
 fn rising_severity_requires_second_approval() {
-    let mut w = World::with(crate::Settings { two_person_severities: vec![1, 2], ..settings() }, Phase::Assist);
+    let mut w = World::with(
+        crate::Settings {
+            two_person_severities: vec![1, 2],
+            ..settings()
+        },
+        Phase::Assist,
+    );
     let (id, _) = w.propose(limit(service("shop", 1)));
     approve(&mut w, &id);
     assert_eq!(w.at(&id), S::Approved, "one is enough for severity 3");
@@ -134,8 +259,21 @@ fn approved_action_may_queue() {
     w.read();
     refresh(&mut w, &first);
     let (digest, evidence_echo) = (w.entry(&second).digest, w.now);
-    let reply = w.send(&Principal::Agent(AgentKind::FinOps), Command::Refresh { entry: second.clone(), digest, evidence_echo });
-    assert_eq!(reply, Reply::Decided { entry: second.clone(), ruling: Ruling::Queued { position: 0 } });
+    let reply = w.send(
+        &Principal::Agent(AgentKind::FinOps),
+        Command::Refresh {
+            entry: second.clone(),
+            digest,
+            evidence_echo,
+        },
+    );
+    assert_eq!(
+        reply,
+        Reply::Decided {
+            entry: second.clone(),
+            ruling: Ruling::Queued { position: 0 }
+        }
+    );
     w.claim(&first);
     w.report(&first, applied());
     w.grade(&first, recovered());

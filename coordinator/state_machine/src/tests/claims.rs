@@ -15,16 +15,29 @@ fn invalid_claims_do_not_consume_permit() {
     let id = w.permitted(limit(service("shop", 1)));
     let good = w.claim_of(&id);
     let wrong = [
-        ClaimRequest { digest: Digest::of(b"another act"), ..good.clone() },
-        ClaimRequest { actuator_epoch: good.actuator_epoch - 1, ..good.clone() },
-        ClaimRequest { audit_hash: Digest("not on record".into()), ..good.clone() },
+        ClaimRequest {
+            digest: Digest::of(b"another act"),
+            ..good.clone()
+        },
+        ClaimRequest {
+            actuator_epoch: good.actuator_epoch - 1,
+            ..good.clone()
+        },
+        ClaimRequest {
+            audit_hash: Digest("not on record".into()),
+            ..good.clone()
+        },
     ];
     for claim in wrong {
         assert_eq!(w.try_claim(claim), Err(vec![L::NotAllowed]));
         assert_eq!(w.at(&id), S::Permitted);
     }
     w.claim(&id);
-    assert_eq!(w.try_claim(good), Err(vec![L::NotAllowed]), "a permit is claimed at most once (I9)");
+    assert_eq!(
+        w.try_claim(good),
+        Err(vec![L::NotAllowed]),
+        "a permit is claimed at most once (I9)"
+    );
 }
 
 #[test]
@@ -52,7 +65,11 @@ fn claim_requires_fresh_facts() {
 fn claim_rechecks_budget() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
-    w.facts.services.get_mut(&service("pay", 1)).unwrap().disrupted_by_others = 16;
+    w.facts
+        .services
+        .get_mut(&service("pay", 1))
+        .unwrap()
+        .disrupted_by_others = 16;
     w.read();
     assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::FleetBudget]));
 }
@@ -61,7 +78,12 @@ fn claim_rechecks_budget() {
 fn a_retried_claim_gets_the_first_answer() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
-    let request = Request { request_id: "once".into(), command: Command::Claim { claim: w.claim_of(&id) } };
+    let request = Request {
+        request_id: "once".into(),
+        command: Command::Claim {
+            claim: w.claim_of(&id),
+        },
+    };
     let first = w.send_as(&actuator(), request.clone());
     assert_eq!(first.changed, [id]);
     w.after_ms(1_000);
@@ -75,13 +97,21 @@ fn unreported_claim_is_indeterminate_and_keeps_scope_and_budget() {
     let id = w.permitted(limit(service("shop", 1)));
     w.claim(&id);
     w.after_ms(30_000 + 59_999);
-    assert_eq!(w.at(&id), S::Claimed, "its actuator may still prove what happened");
+    assert_eq!(
+        w.at(&id),
+        S::Claimed,
+        "its actuator may still prove what happened"
+    );
     w.after_ms(1);
     assert_eq!(w.at(&id), S::Indeterminate);
     assert!(w.entry(&id).paging);
     assert_eq!(w.leases().len(), 1);
     assert_eq!(w.report(&id, applied()), Reply::Done);
-    assert_eq!((w.at(&id), w.entry(&id).report), (S::Indeterminate, None), "a late report confirms the fence, and changes no state");
+    assert_eq!(
+        (w.at(&id), w.entry(&id).report),
+        (S::Indeterminate, None),
+        "a late report confirms the fence, and changes no state"
+    );
     assert_eq!(w.resolve(&id, Resolution::Settled), Reply::Done);
     assert_eq!(w.at(&id), S::Settled);
     assert!(w.leases().is_empty());
@@ -94,7 +124,11 @@ fn the_next_actuator_reports_for_a_dead_one() {
     w.claim(&id);
     let deposed = w.actuator;
     w.actuator = w.register(&actuator());
-    let late = Command::Report { entry: id.clone(), actuator_epoch: deposed, report: applied() };
+    let late = Command::Report {
+        entry: id.clone(),
+        actuator_epoch: deposed,
+        report: applied(),
+    };
     assert_eq!(rules(w.send(&actuator(), late)), [L::NotAllowed]);
     assert_eq!(w.report(&id, applied()), Reply::Done);
     assert_eq!(w.at(&id), S::Observing);
@@ -114,8 +148,17 @@ fn ungraded_action_becomes_inconclusive() {
 fn undoes_partial_write_if_reversible() {
     let landed = |w: &mut World, id| {
         w.claim(id);
-        let Report::Applied { receipt } = applied() else { panic!() };
-        w.report(id, Report::CannotTell { why: "half".into(), landed: Some(receipt), fenced: true });
+        let Report::Applied { receipt } = applied() else {
+            panic!()
+        };
+        w.report(
+            id,
+            Report::CannotTell {
+                why: "half".into(),
+                landed: Some(receipt),
+                fenced: true,
+            },
+        );
     };
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));

@@ -13,14 +13,30 @@ use picket_core::proposal::Proposal;
 
 /// A proposal to add replicas because of a higher load.
 fn scale(n: usize, replicas: u32) -> Proposal {
-    let action = Action { service: service("shop", n), remediation: Remediation::Scale { replicas, from: 4 } };
-    Proposal { cause: Cause::LoadSurge, action, ..limit(service("shop", n)) }
+    let action = Action {
+        service: service("shop", n),
+        remediation: Remediation::Scale { replicas, from: 4 },
+    };
+    Proposal {
+        cause: Cause::LoadSurge,
+        action,
+        ..limit(service("shop", n))
+    }
 }
 
 fn deny(w: &mut World, proposal: Proposal) {
     let (entry, ruling) = w.propose(proposal);
     assert_eq!(ruling, Ruling::AwaitingApproval);
-    assert_eq!(w.send(&human(), Command::Deny { entry, why: "not today".into() }), Reply::Done);
+    assert_eq!(
+        w.send(
+            &human(),
+            Command::Deny {
+                entry,
+                why: "not today".into()
+            }
+        ),
+        Reply::Done
+    );
 }
 
 fn awaits_approval(w: &mut World, proposal: Proposal) -> bool {
@@ -34,8 +50,16 @@ fn denial_applies_to_all_agents_for_the_incident() {
     // The second replica is loaded from a snapshot. Both must give every answer below.
     w.snapshot();
     assert_eq!(w.denied(scale(1, 5)), [L::DeniedBefore]);
-    assert_eq!(w.denied(scale(1, 6)), [L::DeniedBefore], "another number is the same kind of act");
-    let savings = Proposal { agent: AgentKind::FinOps, cause: Cause::IdleService, ..scale(1, 2) };
+    assert_eq!(
+        w.denied(scale(1, 6)),
+        [L::DeniedBefore],
+        "another number is the same kind of act"
+    );
+    let savings = Proposal {
+        agent: AgentKind::FinOps,
+        cause: Cause::IdleService,
+        ..scale(1, 2)
+    };
     assert_eq!(w.denied(savings), [L::DeniedBefore], "whoever asks");
 }
 
@@ -43,8 +67,14 @@ fn denial_applies_to_all_agents_for_the_incident() {
 fn denial_is_specific_to_kind_workload_and_incident() {
     for other in [
         limit(service("shop", 1)),
-        Proposal { incident: "inc-s1".into(), ..scale(2, 5) },
-        Proposal { incident: "another".into(), ..scale(1, 5) },
+        Proposal {
+            incident: "inc-s1".into(),
+            ..scale(2, 5)
+        },
+        Proposal {
+            incident: "another".into(),
+            ..scale(1, 5)
+        },
     ] {
         let mut w = World::with(settings(), Phase::Assist);
         deny(&mut w, scale(1, 5));
@@ -54,12 +84,26 @@ fn denial_is_specific_to_kind_workload_and_incident() {
 
 #[test]
 fn denial_outlives_ledger_entry() {
-    let mut w = World::with(Settings { entries_ended_max: 3, ..settings() }, Phase::Assist);
+    let mut w = World::with(
+        Settings {
+            entries_ended_max: 3,
+            ..settings()
+        },
+        Phase::Assist,
+    );
     deny(&mut w, scale(1, 5));
     for n in 2..8 {
-        w.propose(Proposal { confidence: 0.1, ..scale(n, 5) });
+        w.propose(Proposal {
+            confidence: 0.1,
+            ..scale(n, 5)
+        });
     }
-    assert!(w.state.entries(100).iter().all(|e| e.work.action().service != service("shop", 1)));
+    assert!(
+        w.state
+            .entries(100)
+            .iter()
+            .all(|e| e.work.action().service != service("shop", 1))
+    );
     assert_eq!(w.denied(scale(1, 5)), [L::DeniedBefore]);
 }
 
@@ -70,7 +114,11 @@ fn denial_expires_a_week_after_last_proposal() {
     for _ in 0..2 {
         w.after_ms(RETENTION_MS - 60_000);
         w.read();
-        assert_eq!(w.denied(scale(1, 5)), [L::DeniedBefore], "its incident still goes on");
+        assert_eq!(
+            w.denied(scale(1, 5)),
+            [L::DeniedBefore],
+            "its incident still goes on"
+        );
     }
     w.after_ms(RETENTION_MS);
     w.read();

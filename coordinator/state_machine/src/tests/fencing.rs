@@ -22,22 +22,48 @@ fn silent() -> (World, EntryId) {
 
 #[test]
 fn resolved_entry_keeps_scope_and_budget_until_fenced() {
-    for (resolution, at) in [(Resolution::Failed, S::Failed), (Resolution::Settled, S::Settled)] {
+    for (resolution, at) in [
+        (Resolution::Failed, S::Failed),
+        (Resolution::Settled, S::Settled),
+    ] {
         let (mut w, id) = silent();
         assert_eq!(w.resolve(&id, resolution), Reply::Done);
         let entry = w.entry(&id);
-        assert_eq!((entry.state, entry.paging, entry.is_over(), entry.holds_budget()), (at, false, false, true));
+        assert_eq!(
+            (
+                entry.state,
+                entry.paging,
+                entry.is_over(),
+                entry.holds_budget()
+            ),
+            (at, false, false, true)
+        );
         assert_eq!(w.leases(), [("ns:east/shop".to_owned(), id.to_string())]);
-        w.facts.services.get_mut(&service("pay", 9)).unwrap().disrupted_by_others = 15;
+        w.facts
+            .services
+            .get_mut(&service("pay", 9))
+            .unwrap()
+            .disrupted_by_others = 15;
         w.read();
         assert_eq!(w.denied(resize(service("pay", 2))), [L::FleetBudget]);
-        w.facts.services.get_mut(&service("pay", 9)).unwrap().disrupted_by_others = 0;
+        w.facts
+            .services
+            .get_mut(&service("pay", 9))
+            .unwrap()
+            .disrupted_by_others = 0;
         w.read();
         let (next, ruling) = w.propose(resize(service("shop", 2)));
         assert_eq!(ruling, Ruling::Queued { position: 0 });
-        assert!(w.state.entries(0).iter().any(|e| e.id == id), "an actuator finds it among the open ones");
+        assert!(
+            w.state.entries(0).iter().any(|e| e.id == id),
+            "an actuator finds it among the open ones"
+        );
         assert_eq!(w.report(&id, cannot_tell(true)), Reply::Done);
-        assert_eq!((w.at(&id), w.entry(&id).is_over(), w.entry(&id).report), (at, true, None), "it changes no state");
+        assert_eq!(
+            (w.at(&id), w.entry(&id).is_over(), w.entry(&id).report),
+            (at, true, None),
+            "it changes no state"
+        );
         w.read();
         assert_eq!(w.at(&next), S::Permitted);
     }
@@ -45,14 +71,31 @@ fn resolved_entry_keeps_scope_and_budget_until_fenced() {
 
 #[test]
 fn a_late_proof_confirms_the_fence_and_changes_no_state() {
-    for proof in [applied(), Report::NoEffect { why: "fenced".into() }, cannot_tell(true)] {
+    for proof in [
+        applied(),
+        Report::NoEffect {
+            why: "fenced".into(),
+        },
+        cannot_tell(true),
+    ] {
         let (mut w, id) = silent();
         let before = w.state.revision();
-        assert_eq!(rules(w.report(&id, cannot_tell(false))), [L::NotAllowed], "this says nothing of the fence");
+        assert_eq!(
+            rules(w.report(&id, cannot_tell(false))),
+            [L::NotAllowed],
+            "this says nothing of the fence"
+        );
         assert_eq!(w.report(&id, proof.clone()), Reply::Done);
-        assert_eq!((w.at(&id), w.entry(&id).fenced, w.entry(&id).paging), (S::Indeterminate, true, true));
+        assert_eq!(
+            (w.at(&id), w.entry(&id).fenced, w.entry(&id).paging),
+            (S::Indeterminate, true, true)
+        );
         assert_eq!(w.state.revision(), before + 1, "everybody sees that");
-        assert_eq!(rules(w.report(&id, applied())), [L::NotAllowed], "once: from now on it is only audited");
+        assert_eq!(
+            rules(w.report(&id, applied())),
+            [L::NotAllowed],
+            "once: from now on it is only audited"
+        );
         assert_eq!(w.leases().len(), 1, "a person must still resolve it");
         w.resolve(&id, Resolution::Failed);
         assert!(w.leases().is_empty());
@@ -69,8 +112,16 @@ fn repeated_cannot_tell_report_confirms_fence() {
     assert_eq!((w.at(&id), w.leases().len()), (S::Settled, 1));
     let deposed = w.actuator;
     w.actuator = w.register(&actuator());
-    let late = Command::Report { entry: id.clone(), actuator_epoch: deposed, report: cannot_tell(true) };
-    assert_eq!(rules(w.send(&actuator(), late)), [L::NotAllowed], "only the current actuator raises fences");
+    let late = Command::Report {
+        entry: id.clone(),
+        actuator_epoch: deposed,
+        report: cannot_tell(true),
+    };
+    assert_eq!(
+        rules(w.send(&actuator(), late)),
+        [L::NotAllowed],
+        "only the current actuator raises fences"
+    );
     assert_eq!(w.report(&id, cannot_tell(true)), Reply::Done);
     assert!(w.leases().is_empty() && w.entry(&id).is_over());
 }
@@ -80,9 +131,22 @@ fn undo_waits_for_fence() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     w.claim(&id);
-    let Report::Applied { receipt } = applied() else { panic!() };
-    w.report(&id, Report::CannotTell { why: "half".into(), landed: Some(receipt), fenced: false });
-    assert_eq!((w.at(&id), w.entry(&id).child.clone()), (S::Indeterminate, None), "the rest may land under the undo");
+    let Report::Applied { receipt } = applied() else {
+        panic!()
+    };
+    w.report(
+        &id,
+        Report::CannotTell {
+            why: "half".into(),
+            landed: Some(receipt),
+            fenced: false,
+        },
+    );
+    assert_eq!(
+        (w.at(&id), w.entry(&id).child.clone()),
+        (S::Indeterminate, None),
+        "the rest may land under the undo"
+    );
     assert_eq!(rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
     w.report(&id, cannot_tell(true));
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
@@ -101,7 +165,11 @@ fn a_second_undo_waits_for_the_fence_of_the_first() {
     assert_eq!(rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
     assert_eq!(w.leases(), [("ns:east/shop".to_owned(), child.to_string())]);
     w.report(&child, cannot_tell(true));
-    assert_eq!(w.leases(), [("ns:east/shop".to_owned(), id.to_string())], "the scope returns to the parent");
+    assert_eq!(
+        w.leases(),
+        [("ns:east/shop".to_owned(), id.to_string())],
+        "the scope returns to the parent"
+    );
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
 }
 
@@ -111,9 +179,22 @@ fn stopping_is_shown_while_a_resolved_act_waits_for_its_fence() {
     w.stop(false);
     w.resolve(&id, Resolution::Failed);
     let (actuator_epoch, stop_epoch) = (w.actuator, w.stop_epoch());
-    w.send(&actuator(), Command::FenceRaised { actuator_epoch, stop_epoch });
+    w.send(
+        &actuator(),
+        Command::FenceRaised {
+            actuator_epoch,
+            stop_epoch,
+        },
+    );
     let shown = w.state.status().stop;
-    assert_eq!((shown.stopping, shown.open_claims, shown.fences_missing.len()), (true, 1, 0));
+    assert_eq!(
+        (
+            shown.stopping,
+            shown.open_claims,
+            shown.fences_missing.len()
+        ),
+        (true, 1, 0)
+    );
     w.report(&id, cannot_tell(true));
     let shown = w.state.status().stop;
     assert_eq!((shown.stopping, shown.open_claims), (false, 0));
@@ -121,7 +202,13 @@ fn stopping_is_shown_while_a_resolved_act_waits_for_its_fence() {
 
 #[test]
 fn unfenced_entry_is_not_evicted() {
-    let mut w = World::with(Settings { entries_ended_max: 2, ..settings() }, Phase::Autonomous);
+    let mut w = World::with(
+        Settings {
+            entries_ended_max: 2,
+            ..settings()
+        },
+        Phase::Autonomous,
+    );
     let id = w.permitted(limit(service("shop", 1)));
     w.claim(&id);
     w.after_ms(90_000);
@@ -137,8 +224,15 @@ fn unfenced_entry_is_not_evicted() {
 #[test]
 fn retired_cluster_needs_no_fence() {
     let (mut w, id) = silent();
-    let retire = Command::RetireCluster { cluster: CLUSTER.into(), why: "gone".into() };
-    assert_eq!(rules(w.send(&human(), retire.clone())), [L::TargetBusy], "a person must resolve it");
+    let retire = Command::RetireCluster {
+        cluster: CLUSTER.into(),
+        why: "gone".into(),
+    };
+    assert_eq!(
+        rules(w.send(&human(), retire.clone())),
+        [L::TargetBusy],
+        "a person must resolve it"
+    );
     w.resolve(&id, Resolution::Failed);
     assert_eq!(w.send(&human(), retire), Reply::Done);
     assert!(w.leases().is_empty() && w.entry(&id).is_over());

@@ -36,17 +36,23 @@ struct PlannedAction {
 }
 
 fn pods() -> impl Strategy<Value = Pods> {
-    (0u32..12, 0u32..3, 0u32..2).prop_map(|(ready, missing, others)| Pods { ready, missing, others })
+    (0u32..12, 0u32..3, 0u32..2).prop_map(|(ready, missing, others)| Pods {
+        ready,
+        missing,
+        others,
+    })
 }
 
 fn planned_action() -> impl Strategy<Value = PlannedAction> {
     let confidence = prop::sample::select(vec![0.99, 0.99, 0.99, 0.2, f64::NAN, f64::INFINITY]);
-    (any::<prop::sample::Index>(), 0u8..5, confidence, 0u8..3).prop_map(|(service, kind, confidence, goes)| PlannedAction {
-        service,
-        kind,
-        confidence,
-        goes,
-    })
+    (any::<prop::sample::Index>(), 0u8..5, confidence, 0u8..3).prop_map(
+        |(service, kind, confidence, goes)| PlannedAction {
+            service,
+            kind,
+            confidence,
+            goes,
+        },
+    )
 }
 
 fn proposal(plan: &PlannedAction, service: ServiceId, pods: &Pods) -> Proposal {
@@ -58,12 +64,19 @@ fn proposal(plan: &PlannedAction, service: ServiceId, pods: &Pods) -> Proposal {
         _ => {
             let from = pods.ready + pods.missing;
             let mut scale = limit(service);
-            (scale.agent, scale.cause) = (AgentKind::FinOps, picket_core::cause::Cause::IdleService);
-            scale.action.remediation = Remediation::Scale { replicas: from / 2, from };
+            (scale.agent, scale.cause) =
+                (AgentKind::FinOps, picket_core::cause::Cause::IdleService);
+            scale.action.remediation = Remediation::Scale {
+                replicas: from / 2,
+                from,
+            };
             scale
         }
     };
-    Proposal { confidence: plan.confidence, ..made }
+    Proposal {
+        confidence: plan.confidence,
+        ..made
+    }
 }
 
 /// Returns the pods that the action makes unavailable, by docs/protocol.md, "Limits".
@@ -84,16 +97,31 @@ struct Account {
 
 impl Account {
     fn holds(&self) {
-        let (ready, others) = self.fleet.iter().fold((0, 0), |(ready, others), pods| (ready + pods.ready, others + pods.others));
+        let (ready, others) = self.fleet.iter().fold((0, 0), |(ready, others), pods| {
+            (ready + pods.ready, others + pods.others)
+        });
         let taken: u32 = self.open.iter().map(|(_, _, cost)| cost).sum();
         if taken > 0 {
-            assert!(taken + others <= self.thousandths * ready / 1000, "{taken} + {others} of {ready}: {:?}", self.open);
+            assert!(
+                taken + others <= self.thousandths * ready / 1000,
+                "{taken} + {others} of {ready}: {:?}",
+                self.open
+            );
         }
-        let mut services: Vec<_> = self.open.iter().filter(|(_, _, cost)| *cost > 0).map(|(_, service, _)| service).collect();
+        let mut services: Vec<_> = self
+            .open
+            .iter()
+            .filter(|(_, _, cost)| *cost > 0)
+            .map(|(_, service, _)| service)
+            .collect();
         services.sort();
         services.dedup();
         let allowed = (self.thousandths * self.fleet.len() as u32 / 1000).max(1);
-        assert!(services.len() as u32 <= allowed, "{services:?} of {}", self.fleet.len());
+        assert!(
+            services.len() as u32 <= allowed,
+            "{services:?} of {}",
+            self.fleet.len()
+        );
     }
 }
 
@@ -105,14 +133,39 @@ fn world(fleet: &[Pods], thousandths: u32) -> World {
         max_actions_per_hour: 1000,
         ..LimitRules::default()
     };
-    let mut w = World::with(Settings { limits, lease_through_observing: false, ..settings() }, Phase::Autonomous);
+    let mut w = World::with(
+        Settings {
+            limits,
+            lease_through_observing: false,
+            ..settings()
+        },
+        Phase::Autonomous,
+    );
     let service = |(n, pods): (usize, &Pods)| {
         let all = pods.ready + pods.missing;
         let namespaces_touched = vec![format!("n{n}")];
-        let facts = ServiceFacts { ready: pods.ready, total: all, desired: all, tier: 3, namespaces_touched, ..ServiceFacts::default() };
-        (at(n), ServiceFacts { disrupted_by_others: pods.others, guard: Guard::Free, kept_ready: Some(1), ..facts })
+        let facts = ServiceFacts {
+            ready: pods.ready,
+            total: all,
+            desired: all,
+            tier: 3,
+            namespaces_touched,
+            ..ServiceFacts::default()
+        };
+        (
+            at(n),
+            ServiceFacts {
+                disrupted_by_others: pods.others,
+                guard: Guard::Free,
+                kept_ready: Some(1),
+                ..facts
+            },
+        )
     };
-    w.facts = ClusterFacts { services: fleet.iter().enumerate().map(service).collect(), ..w.facts };
+    w.facts = ClusterFacts {
+        services: fleet.iter().enumerate().map(service).collect(),
+        ..w.facts
+    };
     w.read();
     w
 }
@@ -155,7 +208,14 @@ proptest! {
 #[test]
 fn denies_actions_in_tiny_fleet() {
     for ready in [0, 1] {
-        let mut w = world(&[Pods { ready, missing: 0, others: 0 }], 250);
+        let mut w = world(
+            &[Pods {
+                ready,
+                missing: 0,
+                others: 0,
+            }],
+            250,
+        );
         let denied = w.denied(limit(at(0)));
         assert!(denied.contains(&L::FleetBudget), "{ready}: {denied:?}");
     }
@@ -165,10 +225,22 @@ fn denies_actions_in_tiny_fleet() {
 fn rejects_invalid_ratio() {
     let mut w = World::new();
     for ratio in [f64::NAN, f64::INFINITY, -0.1, 0.26, 1.0] {
-        let limits = LimitRules { max_fleet_restart_ratio: ratio, ..LimitRules::default() };
-        let policy = Policy { version: 1, limits, ..w.state.policy() };
+        let limits = LimitRules {
+            max_fleet_restart_ratio: ratio,
+            ..LimitRules::default()
+        };
+        let policy = Policy {
+            version: 1,
+            limits,
+            ..w.state.policy()
+        };
         // The request does not go through JSON, which cannot represent such numbers.
-        let reply = w.send(&human(), Command::SetPolicy { policy: Box::new(policy) });
+        let reply = w.send(
+            &human(),
+            Command::SetPolicy {
+                policy: Box::new(policy),
+            },
+        );
         assert!(matches!(reply, Reply::Refused { .. }), "{ratio}");
     }
 }

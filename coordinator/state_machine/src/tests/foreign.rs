@@ -11,8 +11,17 @@ use picket_core::phase::{Phase, PhaseState};
 use picket_core::time::Timestamp;
 
 fn evidence(w: &World, entry: &EntryId, agrees: bool) -> Command {
-    let evidence = ForeignEvidence { agrees, what: "rolled it back".into(), by: "kubectl-rollout".into(), at: Timestamp(0) };
-    Command::ForeignEvidence { entry: entry.clone(), observer_epoch: w.observer, evidence: Box::new(evidence) }
+    let evidence = ForeignEvidence {
+        agrees,
+        what: "rolled it back".into(),
+        by: "kubectl-rollout".into(),
+        at: Timestamp(0),
+    };
+    Command::ForeignEvidence {
+        entry: entry.clone(),
+        observer_epoch: w.observer,
+        evidence: Box::new(evidence),
+    }
 }
 
 fn sre(w: &World) -> PhaseState {
@@ -27,10 +36,18 @@ fn operator_change_judges_shadowed_action_once() {
     assert_eq!(w.send(&observer(), said), Reply::Done);
     assert_eq!((sre(&w).episodes, sre(&w).correct), (1, 1));
     let kept = w.entry(&id).by_others.unwrap();
-    assert_eq!((kept.by.as_str(), kept.at), ("kubectl-rollout", w.now), "on record with its source and the coordinator's time");
+    assert_eq!(
+        (kept.by.as_str(), kept.at),
+        ("kubectl-rollout", w.now),
+        "on record with its source and the coordinator's time"
+    );
     let again = evidence(&w, &id, false);
     assert_eq!(w.send(&observer(), again), Reply::Done);
-    assert_eq!((sre(&w).episodes, sre(&w).correct), (1, 1), "repeated evidence counts once");
+    assert_eq!(
+        (sre(&w).episodes, sre(&w).correct),
+        (1, 1),
+        "repeated evidence counts once"
+    );
     let adjudication = Adjudication {
         incident: w.entry(&id).proposal.incident.clone(),
         agent: AgentKind::Sre,
@@ -58,7 +75,12 @@ fn contradicting_change_counts_against_agent() {
 fn evidence_needs_current_observer_and_unclaimed_entry() {
     let mut w = World::with(settings(), Phase::Autonomous);
     let (id, _) = w.propose(limit(service("shop", 1)));
-    for who in [human(), actuator(), Principal::Agent(AgentKind::Sre), Principal::Observer("west".into())] {
+    for who in [
+        human(),
+        actuator(),
+        Principal::Agent(AgentKind::Sre),
+        Principal::Observer("west".into()),
+    ] {
         let said = evidence(&w, &id, true);
         assert_eq!(rules(w.send(&who, said)), [L::NotAllowed], "{who}");
     }
@@ -69,6 +91,10 @@ fn evidence_needs_current_observer_and_unclaimed_entry() {
     assert_eq!(rules(w.send(&observer(), deposed)), [L::NotAllowed]);
     w.claim(&id);
     let said = evidence(&w, &id, true);
-    assert_eq!(rules(w.send(&observer(), said)), [L::NotAllowed], "picket's own act proves nothing");
+    assert_eq!(
+        rules(w.send(&observer(), said)),
+        [L::NotAllowed],
+        "picket's own act proves nothing"
+    );
     assert_eq!(sre(&w).episodes, 0);
 }

@@ -18,8 +18,18 @@ use proptest::prelude::*;
 
 /// The FinOps agent's proposal for a workload that seems to be unused.
 fn to_zero(service: ServiceId) -> Proposal {
-    let action = Action { service: service.clone(), remediation: Remediation::Scale { replicas: 0, from: 4 } };
-    Proposal { cause: Cause::IdleService, action, ..resize(service) }
+    let action = Action {
+        service: service.clone(),
+        remediation: Remediation::Scale {
+            replicas: 0,
+            from: 4,
+        },
+    };
+    Proposal {
+        cause: Cause::IdleService,
+        action,
+        ..resize(service)
+    }
 }
 
 fn set_facts(w: &mut World, service: &ServiceId, change: impl FnOnce(&mut ServiceFacts)) {
@@ -29,16 +39,32 @@ fn set_facts(w: &mut World, service: &ServiceId, change: impl FnOnce(&mut Servic
 
 fn asked_about(w: &World, id: &EntryId) -> Vec<L> {
     let reasons = w.entry(id).violations;
-    assert!(reasons.iter().all(|reason| reason.invariant == Some(Invariant::I13)), "{reasons:?}");
+    assert!(
+        reasons
+            .iter()
+            .all(|reason| reason.invariant == Some(Invariant::I13)),
+        "{reasons:?}"
+    );
     reasons.into_iter().map(|reason| reason.rule).collect()
 }
 
 fn approve(w: &mut World, id: &EntryId) {
     let (entry, stop_epoch) = (w.entry(id), w.stop_epoch());
-    let approved = w.send(&human(), Command::Approve { entry: id.clone(), digest: entry.digest.clone(), stop_epoch });
+    let approved = w.send(
+        &human(),
+        Command::Approve {
+            entry: id.clone(),
+            digest: entry.digest.clone(),
+            stop_epoch,
+        },
+    );
     assert_eq!(approved, Reply::Done);
     w.read();
-    let refresh = Command::Refresh { entry: id.clone(), digest: entry.digest, evidence_echo: w.state.now() };
+    let refresh = Command::Refresh {
+        entry: id.clone(),
+        digest: entry.digest,
+        evidence_echo: w.state.now(),
+    };
     w.send(&Principal::Agent(entry.proposal.agent), refresh);
 }
 
@@ -48,11 +74,21 @@ fn scaling_cluster_dns_to_zero_needs_approval() {
     // Facts of an observer that knows I13, and of an observer of an older release.
     for guard in [Guard::SystemNamespace, Guard::Unknown] {
         let mut w = World::with(settings(), Phase::Autonomous);
-        let known = ServiceFacts { ready: 2, total: 2, desired: 2, tier: 2, guard, ..ServiceFacts::default() };
+        let known = ServiceFacts {
+            ready: 2,
+            total: 2,
+            desired: 2,
+            tier: 2,
+            guard,
+            ..ServiceFacts::default()
+        };
         w.facts.services.insert(coredns.clone(), known);
         w.read();
         let (id, ruling) = w.propose(to_zero(coredns.clone()));
-        assert_eq!((ruling, asked_about(&w, &id)), (Ruling::AwaitingApproval, vec![L::Guarded, L::LastReadyPod]));
+        assert_eq!(
+            (ruling, asked_about(&w, &id)),
+            (Ruling::AwaitingApproval, vec![L::Guarded, L::LastReadyPod])
+        );
         assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::NotAllowed]));
         approve(&mut w, &id);
         assert_eq!(w.at(&id), S::Permitted, "what a person approved goes ahead");
@@ -64,11 +100,23 @@ fn scaling_cluster_dns_to_zero_needs_approval() {
 fn claim_rechecks_guard() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
-    set_facts(&mut w, &service("shop", 1), |known| known.guard = Guard::Webhook);
-    assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::NotAllowed, L::Guarded]));
-    set_facts(&mut w, &service("shop", 1), |known| (known.guard, known.kept_ready) = (Guard::Free, Some(0)));
-    assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::NotAllowed, L::LastReadyPod]));
-    set_facts(&mut w, &service("shop", 1), |known| known.kept_ready = Some(1));
+    set_facts(&mut w, &service("shop", 1), |known| {
+        known.guard = Guard::Webhook
+    });
+    assert_eq!(
+        w.try_claim(w.claim_of(&id)),
+        Err(vec![L::NotAllowed, L::Guarded])
+    );
+    set_facts(&mut w, &service("shop", 1), |known| {
+        (known.guard, known.kept_ready) = (Guard::Free, Some(0))
+    });
+    assert_eq!(
+        w.try_claim(w.claim_of(&id)),
+        Err(vec![L::NotAllowed, L::LastReadyPod])
+    );
+    set_facts(&mut w, &service("shop", 1), |known| {
+        known.kept_ready = Some(1)
+    });
     w.claim(&id);
 }
 
@@ -78,19 +126,26 @@ fn queued_entry_rechecks_guard_when_granted() {
     let first = w.permitted(limit(service("shop", 1)));
     let (second, ruling) = w.propose(resize(service("shop", 2)));
     assert_eq!(ruling, Ruling::Queued { position: 0 });
-    set_facts(&mut w, &service("shop", 2), |known| known.guard = Guard::ApiService);
+    set_facts(&mut w, &service("shop", 2), |known| {
+        known.guard = Guard::ApiService
+    });
     w.claim(&first);
     w.report(&first, applied());
     w.grade(&first, recovered());
     w.read();
-    assert_eq!((w.at(&second), asked_about(&w, &second)), (S::AwaitingApproval, vec![L::Guarded]));
+    assert_eq!(
+        (w.at(&second), asked_about(&w, &second)),
+        (S::AwaitingApproval, vec![L::Guarded])
+    );
 }
 
 #[test]
 fn undo_needs_no_approval() {
     let mut w = World::new();
     let id = w.done(limit(service("shop", 1)));
-    set_facts(&mut w, &service("shop", 1), |known| (known.guard, known.kept_ready) = (Guard::ClusterDns, Some(0)));
+    set_facts(&mut w, &service("shop", 1), |known| {
+        (known.guard, known.kept_ready) = (Guard::ClusterDns, Some(0))
+    });
     w.grade(&id, regressed());
     let child = w.entry(&id).child.unwrap();
     assert_eq!(w.at(&child), S::Permitted);
@@ -106,18 +161,55 @@ struct FirstLevelNode {
 impl FirstLevelNode {
     fn send(&mut self, who: &Principal, command: Command) -> Response {
         self.said += 1;
-        let request = Request { request_id: format!("r{}", self.said).into(), command };
-        apply(&mut self.state, &Attributed::new(who.clone(), request), picket_core::time::Timestamp(1_000_000))
+        let request = Request {
+            request_id: format!("r{}", self.said).into(),
+            command,
+        };
+        apply(
+            &mut self.state,
+            &Attributed::new(who.clone(), request),
+            picket_core::time::Timestamp(1_000_000),
+        )
     }
 
     fn with_facts(facts: ClusterFacts) -> Self {
-        let mut node = Self { state: State::new(settings()), said: 0 };
-        let Reply::Epoch { epoch: observer_epoch } = node.send(&observer(), Command::Register).answer else { panic!() };
+        let mut node = Self {
+            state: State::new(settings()),
+            said: 0,
+        };
+        let Reply::Epoch {
+            epoch: observer_epoch,
+        } = node.send(&observer(), Command::Register).answer
+        else {
+            panic!()
+        };
         for phase in [Phase::Assist, Phase::Autonomous] {
-            node.send(&human(), Command::SetPhase { agent: AgentKind::FinOps, phase, stop_epoch: 0, why: "test".into() });
+            node.send(
+                &human(),
+                Command::SetPhase {
+                    agent: AgentKind::FinOps,
+                    phase,
+                    stop_epoch: 0,
+                    why: "test".into(),
+                },
+            );
         }
-        let facts = ClusterFacts { observer_epoch, seq: 1, echo: node.state.now(), ..facts };
-        assert_eq!(node.send(&observer(), Command::PostFacts { facts: Box::new(facts) }).answer, Reply::Done);
+        let facts = ClusterFacts {
+            observer_epoch,
+            seq: 1,
+            echo: node.state.now(),
+            ..facts
+        };
+        assert_eq!(
+            node.send(
+                &observer(),
+                Command::PostFacts {
+                    facts: Box::new(facts)
+                }
+            )
+            .answer,
+            Reply::Done
+        );
         node
     }
 }
@@ -134,19 +226,67 @@ fn first_rule_level_ignores_guards() {
     let [mut one, mut other] = [newer, older].map(FirstLevelNode::with_facts);
     assert_eq!(one.state.rule_level(), RuleLevel::FIRST);
     for node in [&mut one, &mut other] {
-        let proposal = Proposal { id: "p".into(), evidence_echo: node.state.now(), ..to_zero(service("shop", 1)) };
-        let answer = node.send(&Principal::Agent(AgentKind::FinOps), Command::Propose { proposal: Box::new(proposal) }).answer;
-        assert!(matches!(answer, Reply::Decided { ruling: Ruling::Permitted, .. }), "{answer:?}");
+        let proposal = Proposal {
+            id: "p".into(),
+            evidence_echo: node.state.now(),
+            ..to_zero(service("shop", 1))
+        };
+        let answer = node
+            .send(
+                &Principal::Agent(AgentKind::FinOps),
+                Command::Propose {
+                    proposal: Box::new(proposal),
+                },
+            )
+            .answer;
+        assert!(
+            matches!(
+                answer,
+                Reply::Decided {
+                    ruling: Ruling::Permitted,
+                    ..
+                }
+            ),
+            "{answer:?}"
+        );
     }
     let bytes = |node: &FirstLevelNode| serde_json::to_string(&node.state).unwrap();
     assert_eq!(bytes(&one), bytes(&other));
     for unknown in ["guard", "kept_ready", "I13", "rule_level"] {
-        assert!(!bytes(&one).contains(unknown), "{unknown} is not known to an older node");
+        assert!(
+            !bytes(&one).contains(unknown),
+            "{unknown} is not known to an older node"
+        );
     }
-    one.send(&Principal::Node(1), Command::RaiseRules { level: RuleLevel::SECOND.0 });
-    let proposal = Proposal { id: "q".into(), evidence_echo: one.state.now(), ..to_zero(service("pay", 2)) };
-    let answer = one.send(&Principal::Agent(AgentKind::FinOps), Command::Propose { proposal: Box::new(proposal) }).answer;
-    assert!(matches!(answer, Reply::Decided { ruling: Ruling::AwaitingApproval, .. }), "{answer:?}");
+    one.send(
+        &Principal::Node(1),
+        Command::RaiseRules {
+            level: RuleLevel::SECOND.0,
+        },
+    );
+    let proposal = Proposal {
+        id: "q".into(),
+        evidence_echo: one.state.now(),
+        ..to_zero(service("pay", 2))
+    };
+    let answer = one
+        .send(
+            &Principal::Agent(AgentKind::FinOps),
+            Command::Propose {
+                proposal: Box::new(proposal),
+            },
+        )
+        .answer;
+    assert!(
+        matches!(
+            answer,
+            Reply::Decided {
+                ruling: Ruling::AwaitingApproval,
+                ..
+            }
+        ),
+        "{answer:?}"
+    );
 }
 
 const GUARDS: [Guard; 9] = [

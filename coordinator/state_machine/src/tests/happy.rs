@@ -23,13 +23,29 @@ fn propose_permit_claim_apply_recover() {
     let key = SigningKey::from_bytes(&[7; 32]);
     let permit = permit_for(&w.state, &id, &key).unwrap();
     let claim = w.claim(&id);
-    assert!(permit_for(&w.state, &id, &key).is_none(), "a claimed permit is no longer available");
-    let Answer::Claimed { confirmation } = sign_answer(&w.state, &Reply::Claimed { claim: claim.clone() }, &key) else { panic!() };
-    let claimed = ClaimedAction::confirm(&permit, &confirmation, w.actuator, &key.verifying_key()).unwrap();
+    assert!(
+        permit_for(&w.state, &id, &key).is_none(),
+        "a claimed permit is no longer available"
+    );
+    let Answer::Claimed { confirmation } = sign_answer(
+        &w.state,
+        &Reply::Claimed {
+            claim: claim.clone(),
+        },
+        &key,
+    ) else {
+        panic!()
+    };
+    let claimed =
+        ClaimedAction::confirm(&permit, &confirmation, w.actuator, &key.verifying_key()).unwrap();
     assert_eq!(claimed.token(), claim.token);
     assert_eq!(claim.act_deadline, w.now.plus_ms(30_000));
     assert_eq!(w.report(&id, applied()), Reply::Done);
-    assert_eq!(w.report(&id, applied()), Reply::Done, "a repeated report changes nothing");
+    assert_eq!(
+        w.report(&id, applied()),
+        Reply::Done,
+        "a repeated report changes nothing"
+    );
     assert_eq!(w.grade(&id, recovered()), Reply::Done);
     let states: Vec<_> = w.entry(&id).history.into_iter().map(|(_, s)| s).collect();
     assert_eq!(states, [S::Permitted, S::Claimed, S::Observing, S::Settled]);
@@ -38,7 +54,13 @@ fn propose_permit_claim_apply_recover() {
 
 #[test]
 fn a_lease_may_end_with_the_report_and_the_target_stays_blocked() {
-    let mut w = World::with(crate::Settings { lease_through_observing: false, ..settings() }, Phase::Autonomous);
+    let mut w = World::with(
+        crate::Settings {
+            lease_through_observing: false,
+            ..settings()
+        },
+        Phase::Autonomous,
+    );
     let first = w.done(limit(service("shop", 1)));
     assert!(w.leases().is_empty());
     let other = w.permitted(limit(service("shop", 2)));
@@ -47,7 +69,11 @@ fn a_lease_may_end_with_the_report_and_the_target_stays_blocked() {
     let (same, ruling) = w.propose(quarantine(service("shop", 1)));
     assert_eq!(ruling, Ruling::Queued { position: 0 });
     w.grade(&first, recovered());
-    assert_eq!(w.at(&same), S::Queued, "facts from before the release do not count");
+    assert_eq!(
+        w.at(&same),
+        S::Queued,
+        "facts from before the release do not count"
+    );
     w.read();
     assert_eq!(w.at(&same), S::Permitted);
 }
@@ -71,15 +97,41 @@ fn the_permit_is_read_from_the_committed_entry_only() {
 #[test]
 fn a_retried_proposal_gets_its_entry_and_permit_again() {
     let mut w = World::new();
-    let proposal = Proposal { id: "mine".into(), evidence_echo: w.now, ..limit(service("shop", 1)) };
+    let proposal = Proposal {
+        id: "mine".into(),
+        evidence_echo: w.now,
+        ..limit(service("shop", 1))
+    };
     let sre = Principal::Agent(AgentKind::Sre);
-    let first = w.send(&sre, Command::Propose { proposal: Box::new(proposal.clone()) });
-    let again = w.send(&sre, Command::Propose { proposal: Box::new(proposal) });
+    let first = w.send(
+        &sre,
+        Command::Propose {
+            proposal: Box::new(proposal.clone()),
+        },
+    );
+    let again = w.send(
+        &sre,
+        Command::Propose {
+            proposal: Box::new(proposal),
+        },
+    );
     assert_eq!(first, again, "another request id, the same proposal");
     let key = SigningKey::from_bytes(&[7; 32]);
-    let Answer::Decided { entry, decision: Decision::Permitted { permit } } = sign_answer(&w.state, &first, &key) else { panic!() };
+    let Answer::Decided {
+        entry,
+        decision: Decision::Permitted { permit },
+    } = sign_answer(&w.state, &first, &key)
+    else {
+        panic!()
+    };
     w.claim(&entry);
-    let Answer::Decided { decision: Decision::Permitted { permit: late }, .. } = sign_answer(&w.state, &first, &key) else { panic!() };
+    let Answer::Decided {
+        decision: Decision::Permitted { permit: late },
+        ..
+    } = sign_answer(&w.state, &first, &key)
+    else {
+        panic!()
+    };
     assert_eq!(permit, late);
 }
 
@@ -87,7 +139,12 @@ fn a_retried_proposal_gets_its_entry_and_permit_again() {
 fn distinguishes_stateful_set_from_deployment() {
     let mut w = World::new();
     let proposal = limit(ServiceId::of_workload(CLUSTER, "shop", "StatefulSet", "s1"));
-    let answer = w.send(&Principal::Agent(AgentKind::Sre), Command::Propose { proposal: Box::new(proposal) });
+    let answer = w.send(
+        &Principal::Agent(AgentKind::Sre),
+        Command::Propose {
+            proposal: Box::new(proposal),
+        },
+    );
     assert_eq!(rules(answer), [L::Malformed]);
     w.permitted(limit(service("shop", 1)));
 }
@@ -98,14 +155,60 @@ type Arrange = Box<dyn Fn(&mut World)>;
 fn every_limit_denies() {
     let shop = || limit(service("shop", 1));
     let cases: Vec<(&str, Arrange, Proposal, L)> = vec![
-        ("unsure", Box::new(|_| {}), Proposal { confidence: 0.5, ..shop() }, L::Confidence),
-        ("not undoable, not sure enough", Box::new(|_| {}), Proposal { confidence: 0.88, ..restart(service("shop", 1)) }, L::Confidence),
-        ("unknown service", Box::new(|_| {}), limit(service("shop", 99)), L::UnknownService),
-        ("not the cause's remedy", Box::new(|_| {}), Proposal { cause: picket_core::cause::Cause::DiskFilling, ..shop() }, L::NotAllowed),
-        ("protected", Box::new(|w| w.facts.services.get_mut(&service("shop", 1)).unwrap().protected = true), shop(), L::Protected),
+        (
+            "unsure",
+            Box::new(|_| {}),
+            Proposal {
+                confidence: 0.5,
+                ..shop()
+            },
+            L::Confidence,
+        ),
+        (
+            "not undoable, not sure enough",
+            Box::new(|_| {}),
+            Proposal {
+                confidence: 0.88,
+                ..restart(service("shop", 1))
+            },
+            L::Confidence,
+        ),
+        (
+            "unknown service",
+            Box::new(|_| {}),
+            limit(service("shop", 99)),
+            L::UnknownService,
+        ),
+        (
+            "not the cause's remedy",
+            Box::new(|_| {}),
+            Proposal {
+                cause: picket_core::cause::Cause::DiskFilling,
+                ..shop()
+            },
+            L::NotAllowed,
+        ),
+        (
+            "protected",
+            Box::new(|w| {
+                w.facts
+                    .services
+                    .get_mut(&service("shop", 1))
+                    .unwrap()
+                    .protected = true
+            }),
+            shop(),
+            L::Protected,
+        ),
         (
             "foreign rollout",
-            Box::new(|w| w.facts.services.get_mut(&service("shop", 1)).unwrap().foreign_rollout = true),
+            Box::new(|w| {
+                w.facts
+                    .services
+                    .get_mut(&service("shop", 1))
+                    .unwrap()
+                    .foreign_rollout = true
+            }),
             shop(),
             L::ForeignRollout,
         ),
@@ -122,11 +225,22 @@ fn every_limit_denies() {
         ),
         (
             "others disrupt",
-            Box::new(|w| w.facts.services.get_mut(&service("pay", 1)).unwrap().disrupted_by_others = 16),
+            Box::new(|w| {
+                w.facts
+                    .services
+                    .get_mut(&service("pay", 1))
+                    .unwrap()
+                    .disrupted_by_others = 16
+            }),
             shop(),
             L::FleetBudget,
         ),
-        ("too small a fleet", Box::new(|w| w.facts.services.retain(|s, _| s.name == "s1")), shop(), L::FleetBudget),
+        (
+            "too small a fleet",
+            Box::new(|w| w.facts.services.retain(|s, _| s.name == "s1")),
+            shop(),
+            L::FleetBudget,
+        ),
     ];
     for (what, arrange, proposal, rule) in cases {
         let mut w = World::new();
@@ -143,9 +257,24 @@ fn old_evidence_and_old_facts_deny() {
     w.after_ms(10_001);
     assert_eq!(w.denied(limit(service("shop", 1))), [L::StaleFacts]);
     w.read();
-    let old = Proposal { evidence_echo: w.now.plus_ms(-120_001), id: "old".into(), ..limit(service("shop", 1)) };
-    let reply = w.send(&Principal::Agent(AgentKind::Sre), Command::Propose { proposal: Box::new(old) });
-    let Reply::Decided { ruling: Ruling::Denied { violations }, .. } = reply else { panic!() };
+    let old = Proposal {
+        evidence_echo: w.now.plus_ms(-120_001),
+        id: "old".into(),
+        ..limit(service("shop", 1))
+    };
+    let reply = w.send(
+        &Principal::Agent(AgentKind::Sre),
+        Command::Propose {
+            proposal: Box::new(old),
+        },
+    );
+    let Reply::Decided {
+        ruling: Ruling::Denied { violations },
+        ..
+    } = reply
+    else {
+        panic!()
+    };
     assert_eq!(violations[0].rule, L::StaleEvidence);
 }
 
@@ -154,13 +283,26 @@ fn an_observing_agent_and_a_replay_are_shadowed() {
     let mut w = World::with(settings(), Phase::Observe);
     assert_eq!(w.propose(limit(service("shop", 1))).1, Ruling::Shadowed);
     let mut w = World::new();
-    assert_eq!(w.propose(Proposal { replay: true, ..limit(service("shop", 1)) }).1, Ruling::Shadowed);
+    assert_eq!(
+        w.propose(Proposal {
+            replay: true,
+            ..limit(service("shop", 1))
+        })
+        .1,
+        Ruling::Shadowed
+    );
 }
 
 #[test]
 fn too_many_open_acts_deny() {
     let mut w = World::with(
-        crate::Settings { limits: picket_core::limits::LimitRules { max_open_actions: 1, ..Default::default() }, ..settings() },
+        crate::Settings {
+            limits: picket_core::limits::LimitRules {
+                max_open_actions: 1,
+                ..Default::default()
+            },
+            ..settings()
+        },
         Phase::Autonomous,
     );
     w.permitted(limit(service("shop", 1)));
@@ -174,25 +316,96 @@ fn rejects_commands_from_wrong_principal() {
     let agent = Principal::Agent(AgentKind::Sre);
     let elsewhere = Principal::Actuator("west".into());
     let cases = [
-        (Principal::Agent(AgentKind::FinOps), Command::Propose { proposal: Box::new(limit(service("shop", 2))) }),
-        (human(), Command::Propose { proposal: Box::new(limit(service("shop", 2))) }),
-        (agent.clone(), Command::Claim { claim: w.claim_of(&id) }),
-        (elsewhere.clone(), Command::Claim { claim: w.claim_of(&id) }),
-        (elsewhere, Command::Report { entry: id.clone(), actuator_epoch: w.actuator, report: applied() }),
-        (actuator(), Command::Grade { entry: id.clone(), observer_epoch: w.observer, outcome: recovered() }),
-        (Principal::Observer("west".into()), Command::PostFacts { facts: Box::new(facts()) }),
-        (agent.clone(), Command::Approve { entry: id.clone(), digest: Digest::default(), stop_epoch: 0 }),
+        (
+            Principal::Agent(AgentKind::FinOps),
+            Command::Propose {
+                proposal: Box::new(limit(service("shop", 2))),
+            },
+        ),
+        (
+            human(),
+            Command::Propose {
+                proposal: Box::new(limit(service("shop", 2))),
+            },
+        ),
+        (
+            agent.clone(),
+            Command::Claim {
+                claim: w.claim_of(&id),
+            },
+        ),
+        (
+            elsewhere.clone(),
+            Command::Claim {
+                claim: w.claim_of(&id),
+            },
+        ),
+        (
+            elsewhere,
+            Command::Report {
+                entry: id.clone(),
+                actuator_epoch: w.actuator,
+                report: applied(),
+            },
+        ),
+        (
+            actuator(),
+            Command::Grade {
+                entry: id.clone(),
+                observer_epoch: w.observer,
+                outcome: recovered(),
+            },
+        ),
+        (
+            Principal::Observer("west".into()),
+            Command::PostFacts {
+                facts: Box::new(facts()),
+            },
+        ),
+        (
+            agent.clone(),
+            Command::Approve {
+                entry: id.clone(),
+                digest: Digest::default(),
+                stop_epoch: 0,
+            },
+        ),
         (agent.clone(), Command::Stop { keep_undos: false }),
         (Principal::Dashboard, Command::Resume { stop_epoch: 0 }),
-        (agent.clone(), Command::SetPhase { agent: AgentKind::Sre, phase: Phase::Autonomous, stop_epoch: 0, why: String::new() }),
-        (agent.clone(), Command::AcquireLease { scopes: vec![], ttl_ms: 1000 }),
+        (
+            agent.clone(),
+            Command::SetPhase {
+                agent: AgentKind::Sre,
+                phase: Phase::Autonomous,
+                stop_epoch: 0,
+                why: String::new(),
+            },
+        ),
+        (
+            agent.clone(),
+            Command::AcquireLease {
+                scopes: vec![],
+                ttl_ms: 1000,
+            },
+        ),
         (agent.clone(), Command::Register),
         (human(), Command::Tick),
-        (agent, Command::ReportViolation { invariant: picket_core::invariants::Invariant::I3, agent: None, detail: String::new() }),
+        (
+            agent,
+            Command::ReportViolation {
+                invariant: picket_core::invariants::Invariant::I3,
+                agent: None,
+                detail: String::new(),
+            },
+        ),
     ];
     for (who, command) in cases {
         let before = w.state.revision();
-        assert_eq!(rules(w.send(&who, command.clone())), [L::NotAllowed], "{who}: {command:?}");
+        assert_eq!(
+            rules(w.send(&who, command.clone())),
+            [L::NotAllowed],
+            "{who}: {command:?}"
+        );
         assert_eq!(w.state.revision(), before);
     }
 }
@@ -202,8 +415,14 @@ fn uses_the_more_severe_assessment() {
     let mut w = World::new();
     w.facts.services.get_mut(&service("shop", 1)).unwrap().tier = 1;
     w.read();
-    let (id, ruling) = w.propose(Proposal { severity: Severity::Four, ..limit(service("shop", 1)) });
-    assert_eq!((ruling, w.entry(&id).severity), (Ruling::AwaitingApproval, Severity::Two));
+    let (id, ruling) = w.propose(Proposal {
+        severity: Severity::Four,
+        ..limit(service("shop", 1))
+    });
+    assert_eq!(
+        (ruling, w.entry(&id).severity),
+        (Ruling::AwaitingApproval, Severity::Two)
+    );
 }
 
 #[test]
@@ -211,7 +430,12 @@ fn action_without_effect_fails() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     w.claim(&id);
-    w.report(&id, Report::NoEffect { why: "the fence".into() });
+    w.report(
+        &id,
+        Report::NoEffect {
+            why: "the fence".into(),
+        },
+    );
     assert_eq!(w.at(&id), S::Failed);
     assert!(w.leases().is_empty());
 }

@@ -18,7 +18,14 @@ const HOUR_MS: i64 = 3_600_000;
 /// Leases end with the report, so that several actions in one namespace need not wait for each
 /// other's grades.
 fn with(limits: LimitRules) -> World {
-    World::with(Settings { limits, lease_through_observing: false, ..settings() }, Phase::Autonomous)
+    World::with(
+        Settings {
+            limits,
+            lease_through_observing: false,
+            ..settings()
+        },
+        Phase::Autonomous,
+    )
 }
 
 /// Carries out an action and grades it. A regressed action is undone.
@@ -39,7 +46,13 @@ fn complete_undo(w: &mut World, id: &EntryId) {
 }
 
 fn reset(w: &mut World, who: &Principal) -> Reply {
-    w.send(who, Command::ResetBreaker { cluster: CLUSTER.into(), why: "looked".into() })
+    w.send(
+        who,
+        Command::ResetBreaker {
+            cluster: CLUSTER.into(),
+            why: "looked".into(),
+        },
+    )
 }
 
 #[test]
@@ -48,30 +61,64 @@ fn freeze_blocks_proposals_and_claims_but_not_undos() {
     let permitted = w.permitted(limit(service("shop", 1)));
     let harmful = w.done(resize(service("pay", 1)));
     let mut policy = w.state.policy();
-    let when = FreezeTime::Between { from: w.now, until: w.now.plus_ms(60_000) };
+    let when = FreezeTime::Between {
+        from: w.now,
+        until: w.now.plus_ms(60_000),
+    };
     let except = vec![RemediationKind::Quarantine];
-    policy.freezes = vec![Freeze { cluster: None, namespace: None, when, except, why: "release".into() }];
+    policy.freezes = vec![Freeze {
+        cluster: None,
+        namespace: None,
+        when,
+        except,
+        why: "release".into(),
+    }];
     policy.version += 1;
-    assert_eq!(w.send(&human(), Command::SetPolicy { policy: Box::new(policy) }), Reply::Done);
-    assert_eq!(w.try_claim(w.claim_of(&permitted)), Err(vec![L::ChangeFreeze]));
+    assert_eq!(
+        w.send(
+            &human(),
+            Command::SetPolicy {
+                policy: Box::new(policy)
+            }
+        ),
+        Reply::Done
+    );
+    assert_eq!(
+        w.try_claim(w.claim_of(&permitted)),
+        Err(vec![L::ChangeFreeze])
+    );
     assert_eq!(w.denied(limit(service("shop", 2))), [L::ChangeFreeze]);
     w.grade(&harmful, regressed());
     complete_undo(&mut w, &harmful);
     w.read();
-    assert_eq!(w.propose(quarantine(service("pay", 3))).1, Ruling::Permitted);
+    assert_eq!(
+        w.propose(quarantine(service("pay", 3))).1,
+        Ruling::Permitted
+    );
     w.after_ms(60_000);
     w.read();
-    assert_eq!(w.propose(limit(service("shop", 2))).1, Ruling::Permitted, "it is over");
+    assert_eq!(
+        w.propose(limit(service("shop", 2))).1,
+        Ruling::Permitted,
+        "it is over"
+    );
 }
 
 #[test]
 fn limits_actions_per_hour() {
-    let mut w = with(LimitRules { max_actions_per_hour: 2, ..LimitRules::default() });
+    let mut w = with(LimitRules {
+        max_actions_per_hour: 2,
+        ..LimitRules::default()
+    });
     ended(&mut w, limit(service("shop", 1)), recovered());
     let second = w.permitted(limit(service("shop", 2)));
     let third = w.permitted(limit(service("pay", 3)));
     w.claim(&second);
-    assert_eq!(w.try_claim(w.claim_of(&third)), Err(vec![L::RateLimit]), "permits do not add to it");
+    assert_eq!(
+        w.try_claim(w.claim_of(&third)),
+        Err(vec![L::RateLimit]),
+        "permits do not add to it"
+    );
     assert_eq!(w.denied(limit(service("shop", 4))), [L::RateLimit]);
     w.report(&second, applied());
     w.grade(&second, regressed());
@@ -83,11 +130,20 @@ fn limits_actions_per_hour() {
 
 #[test]
 fn failures_open_breaker_until_reset() {
-    let mut w = with(LimitRules { breaker_failures: 2, ..LimitRules::default() });
+    let mut w = with(LimitRules {
+        breaker_failures: 2,
+        ..LimitRules::default()
+    });
     let waiting = w.permitted(limit(service("pay", 9)));
     ended(&mut w, resize(service("shop", 1)), regressed());
     assert!(w.state.status().breakers.is_empty());
-    ended(&mut w, limit(service("shop", 2)), Outcome::Inconclusive { why: "no data".into() });
+    ended(
+        &mut w,
+        limit(service("shop", 2)),
+        Outcome::Inconclusive {
+            why: "no data".into(),
+        },
+    );
     let breakers = w.state.status().breakers;
     assert_eq!(breakers.len(), 1, "{breakers:?}");
     w.snapshot();
@@ -95,9 +151,25 @@ fn failures_open_breaker_until_reset() {
     assert_eq!(w.try_claim(w.claim_of(&waiting)), Err(vec![L::BreakerOpen]));
     w.after_ms(2 * HOUR_MS);
     w.read();
-    assert_eq!(w.denied(limit(service("shop", 3))), [L::BreakerOpen], "time alone does not close it");
-    assert_eq!(rules(reset(&mut w, &Principal::Agent(AgentKind::Sre))), [L::NotAllowed]);
-    assert_eq!(rules(w.send(&human(), Command::ResetBreaker { cluster: "nowhere".into(), why: String::new() })), [L::NotAllowed]);
+    assert_eq!(
+        w.denied(limit(service("shop", 3))),
+        [L::BreakerOpen],
+        "time alone does not close it"
+    );
+    assert_eq!(
+        rules(reset(&mut w, &Principal::Agent(AgentKind::Sre))),
+        [L::NotAllowed]
+    );
+    assert_eq!(
+        rules(w.send(
+            &human(),
+            Command::ResetBreaker {
+                cluster: "nowhere".into(),
+                why: String::new()
+            }
+        )),
+        [L::NotAllowed]
+    );
     assert_eq!(reset(&mut w, &human()), Reply::Done);
     assert_eq!(w.propose(limit(service("shop", 3))).1, Ruling::Permitted);
     assert!(w.state.status().breakers.is_empty());
@@ -105,7 +177,10 @@ fn failures_open_breaker_until_reset() {
 
 #[test]
 fn successes_do_not_count_towards_breaker() {
-    let mut w = with(LimitRules { breaker_failures: 2, ..LimitRules::default() });
+    let mut w = with(LimitRules {
+        breaker_failures: 2,
+        ..LimitRules::default()
+    });
     for n in 0..4 {
         ended(&mut w, limit(service("shop", n)), recovered());
     }
@@ -118,7 +193,10 @@ fn opposite_action_within_hour_needs_approval() {
     let mut w = with(LimitRules::default());
     let scale = |from, replicas| Proposal {
         cause: picket_core::cause::Cause::LoadSurge,
-        action: Action { service: service("shop", 1), remediation: Remediation::Scale { replicas, from } },
+        action: Action {
+            service: service("shop", 1),
+            remediation: Remediation::Scale { replicas, from },
+        },
         ..limit(service("shop", 1))
     };
     ended(&mut w, limit(service("shop", 2)), recovered());
@@ -127,8 +205,16 @@ fn opposite_action_within_hour_needs_approval() {
     // The FinOps agent wants to lower what the SRE agent has raised.
     let (id, ruling) = w.propose(resize(service("shop", 2)));
     assert_eq!(ruling, Ruling::AwaitingApproval);
-    assert_eq!(w.entry(&id).violations[0].rule, L::Oscillation, "the approver sees the reason");
-    assert_eq!(w.propose(resize(service("pay", 3))).1, Ruling::Permitted, "other services are unaffected");
+    assert_eq!(
+        w.entry(&id).violations[0].rule,
+        L::Oscillation,
+        "the approver sees the reason"
+    );
+    assert_eq!(
+        w.propose(resize(service("pay", 3))).1,
+        Ruling::Permitted,
+        "other services are unaffected"
+    );
     ended(&mut w, scale(4, 6), recovered());
     w.after_ms(400_000);
     w.read();
@@ -136,7 +222,11 @@ fn opposite_action_within_hour_needs_approval() {
     w.after_ms(HOUR_MS);
     w.read();
     assert_eq!(w.at(&again), S::Expired);
-    assert_eq!(w.propose(resize(service("shop", 2))).1, Ruling::Permitted, "no oscillation after an hour");
+    assert_eq!(
+        w.propose(resize(service("shop", 2))).1,
+        Ruling::Permitted,
+        "no oscillation after an hour"
+    );
 }
 
 #[test]
@@ -148,12 +238,18 @@ fn claim_rechecks_oscillation() {
     w.grade(&raise, recovered());
     w.read();
     let (id, ruling) = w.propose(resize(service("shop", 1)));
-    assert_eq!((w.at(&id), ruling), (S::AwaitingApproval, Ruling::AwaitingApproval));
+    assert_eq!(
+        (w.at(&id), ruling),
+        (S::AwaitingApproval, Ruling::AwaitingApproval)
+    );
 }
 
 #[test]
 fn denies_actions_during_warmup() {
-    let mut w = with(LimitRules { warmup_ms: 25_000, ..LimitRules::default() });
+    let mut w = with(LimitRules {
+        warmup_ms: 25_000,
+        ..LimitRules::default()
+    });
     assert_eq!(w.denied(limit(service("shop", 1))), [L::ColdStart]);
     for _ in 0..3 {
         w.after_ms(9_000);
@@ -166,5 +262,9 @@ fn denies_actions_during_warmup() {
     // The observer posted nothing for a minute.
     w.after_ms(60_000);
     w.read();
-    assert_eq!(w.denied(limit(service("shop", 2))), [L::ColdStart], "it begins anew");
+    assert_eq!(
+        w.denied(limit(service("shop", 2))),
+        [L::ColdStart],
+        "it begins anew"
+    );
 }

@@ -14,20 +14,43 @@ fn scope() -> Scope {
 }
 
 fn led(term: u64) -> World {
-    let mut w = World { term, ..World::new() };
+    let mut w = World {
+        term,
+        ..World::new()
+    };
     w.after_ms(0);
     w
 }
 
-fn by(w: &mut World, term: u64, at: Timestamp, who: &Principal, id: &str, command: Command) -> Response {
-    let said = Attributed::new(who.clone(), Request { request_id: id.into(), command }).proposed_by(Proposer { node: 3, term });
+fn by(
+    w: &mut World,
+    term: u64,
+    at: Timestamp,
+    who: &Principal,
+    id: &str,
+    command: Command,
+) -> Response {
+    let said = Attributed::new(
+        who.clone(),
+        Request {
+            request_id: id.into(),
+            command,
+        },
+    )
+    .proposed_by(Proposer { node: 3, term });
     let response = apply(&mut w.state, &said, at);
     assert_eq!(apply(&mut w.twin, &said, at), response);
     response
 }
 
 fn take(w: &mut World, ttl_ms: i64) -> FencingToken {
-    match w.send(&human(), Command::AcquireLease { scopes: vec![scope()], ttl_ms }) {
+    match w.send(
+        &human(),
+        Command::AcquireLease {
+            scopes: vec![scope()],
+            ttl_ms,
+        },
+    ) {
         Reply::Leased { tokens, .. } => tokens[&scope()],
         other => panic!("{other:?}"),
     }
@@ -50,12 +73,23 @@ fn command_from_deposed_leader_can_be_retried() {
     let mut w = led(5);
     let token = take(&mut w, 10_000);
     let now = w.now;
-    let renew = Command::RenewLease { scope: scope(), token, ttl_ms: 60_000 };
+    let renew = Command::RenewLease {
+        scope: scope(),
+        token,
+        ttl_ms: 60_000,
+    };
     let deposed = by(&mut w, 4, now, &human(), "renew", renew.clone()).answer;
     assert!(deposed.is_from_a_deposed_leader());
-    assert_eq!(w.state.lease(&scope()).unwrap().expires_at, now.plus_ms(10_000), "the renewal had no effect");
+    assert_eq!(
+        w.state.lease(&scope()).unwrap().expires_at,
+        now.plus_ms(10_000),
+        "the renewal had no effect"
+    );
     let again = by(&mut w, 5, now, &human(), "renew", renew).answer;
-    assert!(matches!(again, Reply::Leased { expires_at, .. } if expires_at == now.plus_ms(60_000)), "{again:?}");
+    assert!(
+        matches!(again, Reply::Leased { expires_at, .. } if expires_at == now.plus_ms(60_000)),
+        "{again:?}"
+    );
 }
 
 #[test]
@@ -67,23 +101,44 @@ fn slow_leader_clock_does_not_extend_leases() {
     w.after_ms(9_999);
     assert!(w.state.lease(&scope()).is_some());
     w.after_ms(1);
-    assert!(w.state.lease(&scope()).is_none(), "the TTL is unchanged although the leader is an hour behind");
+    assert!(
+        w.state.lease(&scope()).is_none(),
+        "the TTL is unchanged although the leader is an hour behind"
+    );
 }
 
 #[test]
 fn fast_leader_clock_shortens_leases_within_bound() {
     let mut w = led(1);
     take(&mut w, 10_000);
-    let waits = Command::QueueLease { scopes: vec![scope()], ttl_ms: 5_000, priority: Default::default() };
-    assert!(matches!(w.send(&Principal::Human("next".into()), waits), Reply::Waiting { .. }));
+    let waits = Command::QueueLease {
+        scopes: vec![scope()],
+        ttl_ms: 5_000,
+        priority: Default::default(),
+    };
+    assert!(matches!(
+        w.send(&Principal::Human("next".into()), waits),
+        Reply::Waiting { .. }
+    ));
     (w.term, w.skew_ms) = (2, 3_600_000);
     w.after_ms(0);
-    assert_eq!(w.state.now(), w.now.plus_ms(3_600_000), "permits, evidence and facts age by the whole jump");
+    assert_eq!(
+        w.state.now(),
+        w.now.plus_ms(3_600_000),
+        "permits, evidence and facts age by the whole jump"
+    );
     w.after_ms(10_000 - settings().clock_jump_ms - 1);
     assert!(w.state.lease(&scope()).is_some());
-    assert_eq!(w.state.lease(&scope()).unwrap().waiting, ["human:next"], "places last as long");
+    assert_eq!(
+        w.state.lease(&scope()).unwrap().waiting,
+        ["human:next"],
+        "places last as long"
+    );
     w.after_ms(settings().clock_jump_ms + 1);
-    assert_ne!(w.state.lease(&scope()).map(|l| l.holder), Some("human:kim".into()));
+    assert_ne!(
+        w.state.lease(&scope()).map(|l| l.holder),
+        Some("human:kim".into())
+    );
 }
 
 #[test]

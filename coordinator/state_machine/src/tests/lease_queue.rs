@@ -27,13 +27,27 @@ fn who(name: &str) -> Principal {
 /// Sends a lease request whose id is the person's name, so that asking twice repeats the same
 /// request.
 fn ask(w: &mut World, name: &str, scopes: &[Scope], priority: P) -> Reply {
-    let command = Command::QueueLease { scopes: scopes.to_vec(), ttl_ms: 30_000, priority };
-    w.send_as(&who(name), Request { request_id: name.into(), command }).answer
+    let command = Command::QueueLease {
+        scopes: scopes.to_vec(),
+        ttl_ms: 30_000,
+        priority,
+    };
+    w.send_as(
+        &who(name),
+        Request {
+            request_id: name.into(),
+            command,
+        },
+    )
+    .answer
 }
 
 fn waits(w: &mut World, name: &str, scopes: &[Scope], priority: P) -> u32 {
     match ask(w, name, scopes, priority) {
-        Reply::Waiting { position, lapses_at } => {
+        Reply::Waiting {
+            position,
+            lapses_at,
+        } => {
             assert_eq!(lapses_at, w.now.plus_ms(WAIT_MS));
             position
         }
@@ -49,7 +63,16 @@ fn gets(w: &mut World, name: &str, scopes: &[Scope], priority: P) -> BTreeMap<Sc
 }
 
 fn release(w: &mut World, name: &str, scope: &Scope, token: FencingToken) {
-    assert_eq!(w.send(&who(name), Command::ReleaseLease { scope: scope.clone(), token }), Reply::Done);
+    assert_eq!(
+        w.send(
+            &who(name),
+            Command::ReleaseLease {
+                scope: scope.clone(),
+                token
+            }
+        ),
+        Reply::Done
+    );
 }
 
 fn at(w: &World, scope: &Scope) -> Option<LeaseView> {
@@ -67,16 +90,31 @@ fn first_come_first_served_within_a_priority() {
     for (place, name) in ["b", "c", "d"].into_iter().enumerate() {
         assert_eq!(waits(&mut w, name, &[repo(1)], P::Repair), place as u32);
     }
-    assert_eq!(waits(&mut w, "c", &[repo(1)], P::Repair), 1, "asking again keeps the place");
-    assert_eq!(at(&w, &repo(1)).unwrap().waiting, ["human:b", "human:c", "human:d"]);
+    assert_eq!(
+        waits(&mut w, "c", &[repo(1)], P::Repair),
+        1,
+        "asking again keeps the place"
+    );
+    assert_eq!(
+        at(&w, &repo(1)).unwrap().waiting,
+        ["human:b", "human:c", "human:d"]
+    );
     release(&mut w, "a", &repo(1), first[&repo(1)]);
     let mut last = first[&repo(1)];
     for name in ["b", "c", "d"] {
         assert_eq!(holder(&w, &repo(1)), format!("human:{name}"));
         let tokens = gets(&mut w, name, &[repo(1)], P::Repair);
         assert!(tokens[&repo(1)] > last, "(I2)");
-        assert_eq!(gets(&mut w, name, &[repo(1)], P::Repair), tokens, "the answer is kept");
-        assert_eq!(at(&w, &repo(1)).unwrap().expires_at, w.now.plus_ms(30_000), "its time counts from when it was taken");
+        assert_eq!(
+            gets(&mut w, name, &[repo(1)], P::Repair),
+            tokens,
+            "the answer is kept"
+        );
+        assert_eq!(
+            at(&w, &repo(1)).unwrap().expires_at,
+            w.now.plus_ms(30_000),
+            "its time counts from when it was taken"
+        );
         last = tokens[&repo(1)];
         release(&mut w, name, &repo(1), last);
     }
@@ -92,8 +130,16 @@ fn waiter_expires_without_retry() {
     w.after_ms(WAIT_MS - 1);
     assert_eq!(waits(&mut w, "b", &[repo(1)], P::Repair), 1);
     w.after_ms(1);
-    assert_eq!(waits(&mut w, "b", &[repo(1)], P::Repair), 0, "the dead one's place has lapsed");
-    assert_eq!(waits(&mut w, "dead", &[repo(1)], P::Repair), 1, "it comes back as the last");
+    assert_eq!(
+        waits(&mut w, "b", &[repo(1)], P::Repair),
+        0,
+        "the dead one's place has lapsed"
+    );
+    assert_eq!(
+        waits(&mut w, "dead", &[repo(1)], P::Repair),
+        1,
+        "it comes back as the last"
+    );
     release(&mut w, "a", &repo(1), first[&repo(1)]);
     assert_eq!(holder(&w, &repo(1)), "human:b");
 }
@@ -107,13 +153,24 @@ fn uncollected_lease_expires_with_queue_slot() {
     waits(&mut w, "b", &[repo(1)], P::Repair);
     release(&mut w, "a", &repo(1), first[&repo(1)]);
     let offered = at(&w, &repo(1)).unwrap();
-    assert_eq!((offered.holder.as_str(), offered.expires_at), ("human:dead", w.now.plus_ms(WAIT_MS - 4_000)));
+    assert_eq!(
+        (offered.holder.as_str(), offered.expires_at),
+        ("human:dead", w.now.plus_ms(WAIT_MS - 4_000))
+    );
     w.after_ms(WAIT_MS - 4_001);
     assert_eq!(holder(&w, &repo(1)), "human:dead");
     w.after_ms(1);
-    assert_eq!(holder(&w, &repo(1)), "human:b", "not the 30 s that were asked for");
+    assert_eq!(
+        holder(&w, &repo(1)),
+        "human:b",
+        "not the 30 s that were asked for"
+    );
     gets(&mut w, "b", &[repo(1)], P::Repair);
-    assert_eq!(waits(&mut w, "dead", &[repo(1)], P::Repair), 0, "late, it waits again");
+    assert_eq!(
+        waits(&mut w, "dead", &[repo(1)], P::Repair),
+        0,
+        "late, it waits again"
+    );
 }
 
 #[test]
@@ -121,14 +178,25 @@ fn waiters_keep_order_on_all_scopes() {
     let mut w = World::new();
     let one = gets(&mut w, "a", &[repo(1)], P::Repair);
     assert_eq!(waits(&mut w, "both", &[repo(1), repo(2)], P::Repair), 0);
-    assert_eq!(waits(&mut w, "late", &[repo(2)], P::Repair), 1, "free, but wanted by one that came before");
-    let now = Command::AcquireLease { scopes: vec![repo(2)], ttl_ms: 5_000 };
+    assert_eq!(
+        waits(&mut w, "late", &[repo(2)], P::Repair),
+        1,
+        "free, but wanted by one that came before"
+    );
+    let now = Command::AcquireLease {
+        scopes: vec![repo(2)],
+        ttl_ms: 5_000,
+    };
     assert_eq!(rules(w.send(&who("now"), now)), [L::TargetBusy]);
     release(&mut w, "a", &repo(1), one[&repo(1)]);
     let tokens = gets(&mut w, "both", &[repo(1), repo(2)], P::Repair);
     assert_eq!(tokens.len(), 2, "all of them in one command");
     release(&mut w, "both", &repo(2), tokens[&repo(2)]);
-    assert_eq!((holder(&w, &repo(1)), holder(&w, &repo(2))), ("nobody".into(), "human:late".into()), "given back as a whole");
+    assert_eq!(
+        (holder(&w, &repo(1)), holder(&w, &repo(2))),
+        ("nobody".into(), "human:late".into()),
+        "given back as a whole"
+    );
 }
 
 #[test]
@@ -136,16 +204,47 @@ fn a_lease_is_renewed_as_a_whole() {
     let mut w = World::new();
     let tokens = gets(&mut w, "a", &[repo(1), repo(2)], P::Repair);
     w.after_ms(20_000);
-    let renew = Command::RenewLease { scope: repo(2), token: tokens[&repo(2)], ttl_ms: 60_000 };
-    let Reply::Leased { tokens: same, expires_at, preempt_at } = w.send(&who("a"), renew) else { panic!() };
-    assert_eq!((same, expires_at, preempt_at), (tokens.clone(), w.now.plus_ms(60_000), None));
-    let shorter = Command::RenewLease { scope: repo(1), token: tokens[&repo(1)], ttl_ms: 1_000 };
-    assert!(matches!(w.send(&who("a"), shorter), Reply::Leased { expires_at: e, .. } if e == expires_at), "never shorter than promised");
+    let renew = Command::RenewLease {
+        scope: repo(2),
+        token: tokens[&repo(2)],
+        ttl_ms: 60_000,
+    };
+    let Reply::Leased {
+        tokens: same,
+        expires_at,
+        preempt_at,
+    } = w.send(&who("a"), renew)
+    else {
+        panic!()
+    };
+    assert_eq!(
+        (same, expires_at, preempt_at),
+        (tokens.clone(), w.now.plus_ms(60_000), None)
+    );
+    let shorter = Command::RenewLease {
+        scope: repo(1),
+        token: tokens[&repo(1)],
+        ttl_ms: 1_000,
+    };
+    assert!(
+        matches!(w.send(&who("a"), shorter), Reply::Leased { expires_at: e, .. } if e == expires_at),
+        "never shorter than promised"
+    );
     w.after_ms(59_999);
-    assert_eq!((holder(&w, &repo(1)), holder(&w, &repo(2))), ("human:a".into(), "human:a".into()));
+    assert_eq!(
+        (holder(&w, &repo(1)), holder(&w, &repo(2))),
+        ("human:a".into(), "human:a".into())
+    );
     w.after_ms(1);
-    assert_eq!((holder(&w, &repo(1)), holder(&w, &repo(2))), ("nobody".into(), "nobody".into()));
-    let late = Command::RenewLease { scope: repo(2), token: tokens[&repo(2)], ttl_ms: 60_000 };
+    assert_eq!(
+        (holder(&w, &repo(1)), holder(&w, &repo(2))),
+        ("nobody".into(), "nobody".into())
+    );
+    let late = Command::RenewLease {
+        scope: repo(2),
+        token: tokens[&repo(2)],
+        ttl_ms: 60_000,
+    };
     assert_eq!(rules(w.send(&who("a"), late)), [L::NotAllowed]);
 }
 
@@ -159,8 +258,19 @@ fn higher_class_preempts_with_notice_and_new_token() {
     // Half of the TTL, so a client that renews at half time learns of the notice.
     let ends = w.now.plus_ms(15_000);
     assert_eq!(at(&w, &repo(1)).unwrap().preempt_at, Some(ends));
-    let renew = Command::RenewLease { scope: repo(1), token: saver[&repo(1)], ttl_ms: 60_000 };
-    let Reply::Leased { expires_at, preempt_at, .. } = w.send(&who("saver"), renew) else { panic!() };
+    let renew = Command::RenewLease {
+        scope: repo(1),
+        token: saver[&repo(1)],
+        ttl_ms: 60_000,
+    };
+    let Reply::Leased {
+        expires_at,
+        preempt_at,
+        ..
+    } = w.send(&who("saver"), renew)
+    else {
+        panic!()
+    };
     assert_eq!((expires_at, preempt_at), (ends, Some(ends)));
     w.after_ms(9_000);
     waits(&mut w, "container", &[repo(1)], P::Containment);
@@ -170,7 +280,16 @@ fn higher_class_preempts_with_notice_and_new_token() {
     w.after_ms(1);
     let token = gets(&mut w, "container", &[repo(1)], P::Containment)[&repo(1)];
     assert!(token > saver[&repo(1)]);
-    assert_eq!(rules(w.send(&who("saver"), Command::ReleaseLease { scope: repo(1), token: saver[&repo(1)] })), [L::NotAllowed]);
+    assert_eq!(
+        rules(w.send(
+            &who("saver"),
+            Command::ReleaseLease {
+                scope: repo(1),
+                token: saver[&repo(1)]
+            }
+        )),
+        [L::NotAllowed]
+    );
 }
 
 #[test]
@@ -179,7 +298,10 @@ fn withdraws_notice_when_waiter_leaves() {
     gets(&mut w, "saver", &[repo(1)], P::Savings);
     waits(&mut w, "container", &[repo(1)], P::Containment);
     w.after_ms(WAIT_MS);
-    assert_eq!((holder(&w, &repo(1)), at(&w, &repo(1)).unwrap().preempt_at), ("human:saver".into(), None));
+    assert_eq!(
+        (holder(&w, &repo(1)), at(&w, &repo(1)).unwrap().preempt_at),
+        ("human:saver".into(), None)
+    );
 }
 
 #[test]
@@ -199,11 +321,21 @@ fn agents_and_automation_share_one_queue() {
     w.after_ms(4_999);
     assert_eq!(w.at(&saver), S::Permitted, "notice");
     w.after_ms(1);
-    assert_eq!((w.at(&saver), holder(&w, &shop())), (S::Cancelled, "human:container".into()));
+    assert_eq!(
+        (w.at(&saver), holder(&w, &shop())),
+        (S::Cancelled, "human:container".into())
+    );
     w.read();
     gets(&mut w, "container", &[shop()], P::Containment);
-    assert_eq!(w.propose(quarantine(service("shop", 3))).1, Ruling::Queued { position: 0 });
-    assert_eq!(at(&w, &shop()).unwrap().preempt_at, None, "of the same class");
+    assert_eq!(
+        w.propose(quarantine(service("shop", 3))).1,
+        Ruling::Queued { position: 0 }
+    );
+    assert_eq!(
+        at(&w, &shop()).unwrap().preempt_at,
+        None,
+        "of the same class"
+    );
 }
 
 #[test]
@@ -216,14 +348,33 @@ fn containment_preempts_repair_at_any_severity() {
     w.read();
     assert_ne!(w.at(&contain), S::Queued);
     // The settings can reverse the order.
-    let priorities = Priorities { containment: 3, repair: 2, savings: 1 };
-    let mut w = World::with(Settings { priorities, ..settings() }, Phase::Autonomous);
+    let priorities = Priorities {
+        containment: 3,
+        repair: 2,
+        savings: 1,
+    };
+    let mut w = World::with(
+        Settings {
+            priorities,
+            ..settings()
+        },
+        Phase::Autonomous,
+    );
     let repair = w.permitted(limit(service("shop", 1)));
     w.propose(quarantine(service("shop", 3)));
     w.after_ms(5_000);
     assert_eq!(w.at(&repair), S::Permitted);
-    let out_of_range = Settings { priorities: Priorities { containment: 0, ..priorities }, ..settings() };
-    assert_eq!(out_of_range.validate(), Err(SettingsError::Class("priorities.containment")));
+    let out_of_range = Settings {
+        priorities: Priorities {
+            containment: 0,
+            ..priorities
+        },
+        ..settings()
+    };
+    assert_eq!(
+        out_of_range.validate(),
+        Err(SettingsError::Class("priorities.containment"))
+    );
 }
 
 #[test]
@@ -237,8 +388,16 @@ fn an_open_claim_is_never_preempted() {
         w.after_ms(8_000);
         waits(&mut w, "container", &[shop()], P::Containment);
     }
-    assert_eq!((w.at(&saver), holder(&w, &shop())), (S::Claimed, saver.to_string()));
-    w.report(&saver, picket_core::outcome::Report::NoEffect { why: "the fence".into() });
+    assert_eq!(
+        (w.at(&saver), holder(&w, &shop())),
+        (S::Claimed, saver.to_string())
+    );
+    w.report(
+        &saver,
+        picket_core::outcome::Report::NoEffect {
+            why: "the fence".into(),
+        },
+    );
     assert_eq!(holder(&w, &shop()), "human:container");
 }
 
@@ -246,23 +405,36 @@ fn an_open_claim_is_never_preempted() {
 #[test]
 fn low_priority_waiter_does_not_starve() {
     let mut w = World::new();
-    let mut held = ("r0".to_owned(), gets(&mut w, "r0", &[repo(1)], P::Repair)[&repo(1)]);
+    let mut held = (
+        "r0".to_owned(),
+        gets(&mut w, "r0", &[repo(1)], P::Repair)[&repo(1)],
+    );
     waits(&mut w, "saver", &[repo(1)], P::Savings);
     let begun = w.now;
     let mut n = 0;
     while holder(&w, &repo(1)) != "human:saver" {
         n += 1;
-        assert!(w.now.since_ms(begun) <= settings().starvation_ms + 4_000, "starved for {} ms", w.now.since_ms(begun));
+        assert!(
+            w.now.since_ms(begun) <= settings().starvation_ms + 4_000,
+            "starved for {} ms",
+            w.now.since_ms(begun)
+        );
         let next = format!("r{n}");
         waits(&mut w, &next, &[repo(1)], P::Repair);
         waits(&mut w, "saver", &[repo(1)], P::Savings);
         w.after_ms(4_000);
         release(&mut w, &held.0, &repo(1), held.1);
         if holder(&w, &repo(1)) == format!("human:{next}") {
-            held = (next.clone(), gets(&mut w, &next, &[repo(1)], P::Repair)[&repo(1)]);
+            held = (
+                next.clone(),
+                gets(&mut w, &next, &[repo(1)], P::Repair)[&repo(1)],
+            );
         }
     }
-    assert!(w.now.since_ms(begun) >= settings().starvation_ms, "priorities count until then");
+    assert!(
+        w.now.since_ms(begun) >= settings().starvation_ms,
+        "priorities count until then"
+    );
     gets(&mut w, "saver", &[repo(1)], P::Savings);
     // A lease that was granted after a long wait is not preempted at once.
     waits(&mut w, "container", &[repo(1)], P::Containment);
@@ -288,9 +460,20 @@ fn one_request_waits_for_one_set_of_scopes() {
     let mut w = World::new();
     gets(&mut w, "a", &[repo(1), repo(2)], P::Repair);
     waits(&mut w, "b", &[repo(1)], P::Repair);
-    assert_eq!(rules(ask(&mut w, "b", &[repo(2)], P::Repair)), [L::Malformed]);
-    assert_eq!(rules(ask(&mut w, "c", &[repo(2), repo(1)], P::Repair)), [L::Malformed], "not sorted");
+    assert_eq!(
+        rules(ask(&mut w, "b", &[repo(2)], P::Repair)),
+        [L::Malformed]
+    );
+    assert_eq!(
+        rules(ask(&mut w, "c", &[repo(2), repo(1)], P::Repair)),
+        [L::Malformed],
+        "not sorted"
+    );
     let agent = Principal::Agent(picket_core::ids::AgentKind::Sre);
-    let command = Command::QueueLease { scopes: vec![repo(3)], ttl_ms: 5_000, priority: P::Repair };
+    let command = Command::QueueLease {
+        scopes: vec![repo(3)],
+        ttl_ms: 5_000,
+        priority: P::Repair,
+    };
     assert_eq!(rules(w.send(&agent, command)), [L::NotAllowed]);
 }

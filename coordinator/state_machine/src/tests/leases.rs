@@ -18,12 +18,18 @@ fn two_agents_on_one_namespace_take_turns() {
     assert_eq!(ruling, Ruling::Queued { position: 0 });
     let (third, ruling) = w.propose(resize(service("shop", 3)));
     assert_eq!(ruling, Ruling::Queued { position: 1 });
-    assert_eq!(w.state.status().leases[0].waiting, [second.to_string(), third.to_string()]);
+    assert_eq!(
+        w.state.status().leases[0].waiting,
+        [second.to_string(), third.to_string()]
+    );
     let token = w.entry(&first).tokens.clone();
     w.grade(&first, recovered());
     w.read();
     assert_eq!((w.at(&second), w.at(&third)), (S::Permitted, S::Queued));
-    assert!(w.entry(&second).tokens.values().max() > token.values().max(), "tokens rise (I2)");
+    assert!(
+        w.entry(&second).tokens.values().max() > token.values().max(),
+        "tokens rise (I2)"
+    );
     w.after_ms(20_000);
     assert_eq!(w.at(&second), S::Expired);
 }
@@ -34,11 +40,19 @@ fn higher_severity_preempts_permitted_action() {
     let saver = w.permitted(resize(service("shop", 1)));
     let (other, _) = w.propose(resize(service("shop", 2)));
     let (graver, ruling) = w.propose(limit(service("shop", 3)));
-    assert_eq!(ruling, Ruling::Queued { position: 0 }, "before the other saver");
+    assert_eq!(
+        ruling,
+        Ruling::Queued { position: 0 },
+        "before the other saver"
+    );
     w.after_ms(4_999);
     assert_eq!(w.at(&saver), S::Permitted, "notice");
     w.read();
-    assert_eq!((w.at(&saver), w.at(&graver), w.at(&other)), (S::Cancelled, S::Permitted, S::Queued), "grace is over");
+    assert_eq!(
+        (w.at(&saver), w.at(&graver), w.at(&other)),
+        (S::Cancelled, S::Permitted, S::Queued),
+        "grace is over"
+    );
 }
 
 #[test]
@@ -46,7 +60,13 @@ fn a_notice_ends_with_its_waiter() {
     let mut w = World::new();
     let saver = w.permitted(resize(service("shop", 1)));
     let (graver, _) = w.propose(limit(service("shop", 3)));
-    w.send(&human(), Command::Deny { entry: graver, why: "no".into() });
+    w.send(
+        &human(),
+        Command::Deny {
+            entry: graver,
+            why: "no".into(),
+        },
+    );
     w.after_ms(6_000);
     w.propose(limit(service("shop", 4)));
     assert_eq!(w.at(&saver), S::Permitted, "the next one gives notice anew");
@@ -78,7 +98,10 @@ fn rechecks_limits_when_scope_is_freed() {
     for (tier, protected, expected) in [(2, true, S::Denied), (1, false, S::AwaitingApproval)] {
         let mut w = World::new();
         let first = w.done(resize(service("shop", 1)));
-        let (second, _) = w.propose(Proposal { severity: Severity::Three, ..limit(service("shop", 2)) });
+        let (second, _) = w.propose(Proposal {
+            severity: Severity::Three,
+            ..limit(service("shop", 2))
+        });
         let facts = w.facts.services.get_mut(&service("shop", 2)).unwrap();
         (facts.tier, facts.protected) = (tier, protected);
         w.grade(&first, recovered());
@@ -92,20 +115,57 @@ fn rechecks_limits_when_scope_is_freed() {
 fn other_automation_leases_scopes_too() {
     let mut w = World::new();
     let gateway = Principal::Human("pipeline".into());
-    let scopes = vec![Scope::Namespace("east".into(), "pay".into()), Scope::Namespace("east".into(), "shop".into())];
-    let Reply::Leased { tokens, expires_at, .. } = w.send(&gateway, Command::AcquireLease { scopes: scopes.clone(), ttl_ms: 30_000 })
+    let scopes = vec![
+        Scope::Namespace("east".into(), "pay".into()),
+        Scope::Namespace("east".into(), "shop".into()),
+    ];
+    let Reply::Leased {
+        tokens, expires_at, ..
+    } = w.send(
+        &gateway,
+        Command::AcquireLease {
+            scopes: scopes.clone(),
+            ttl_ms: 30_000,
+        },
+    )
     else {
         panic!()
     };
     assert_eq!((tokens.len(), expires_at), (2, w.now.plus_ms(30_000)));
     let (id, ruling) = w.propose(limit(service("shop", 1)));
     assert_eq!(ruling, Ruling::Queued { position: 0 });
-    assert_eq!(rules(w.send(&human(), Command::AcquireLease { scopes: scopes.clone(), ttl_ms: 30_000 })), [L::TargetBusy]);
+    assert_eq!(
+        rules(w.send(
+            &human(),
+            Command::AcquireLease {
+                scopes: scopes.clone(),
+                ttl_ms: 30_000
+            }
+        )),
+        [L::TargetBusy]
+    );
     let (scope, token) = (scopes[1].clone(), tokens[&scopes[1]]);
-    let wrong = Command::RenewLease { scope: scope.clone(), token: FencingToken(1), ttl_ms: 5_000 };
+    let wrong = Command::RenewLease {
+        scope: scope.clone(),
+        token: FencingToken(1),
+        ttl_ms: 5_000,
+    };
     assert_eq!(rules(w.send(&gateway, wrong)), [L::NotAllowed]);
-    assert!(matches!(w.send(&gateway, Command::RenewLease { scope: scope.clone(), token, ttl_ms: 40_000 }), Reply::Leased { .. }));
-    assert_eq!(w.send(&gateway, Command::ReleaseLease { scope, token }), Reply::Done);
+    assert!(matches!(
+        w.send(
+            &gateway,
+            Command::RenewLease {
+                scope: scope.clone(),
+                token,
+                ttl_ms: 40_000
+            }
+        ),
+        Reply::Leased { .. }
+    ));
+    assert_eq!(
+        w.send(&gateway, Command::ReleaseLease { scope, token }),
+        Reply::Done
+    );
     assert_eq!(w.at(&id), S::Permitted, "granted in the same command");
     w.after_ms(40_001);
     assert!(w.leases().is_empty(), "leases of others end with time");
@@ -115,9 +175,16 @@ fn other_automation_leases_scopes_too() {
 fn bad_lease_requests_are_refused() {
     let mut w = World::new();
     let (a, b) = (Scope::Cluster("a".into()), Scope::Cluster("b".into()));
-    for (scopes, ttl_ms) in
-        [(vec![], 5_000), (vec![b.clone(), a.clone()], 5_000), (vec![a.clone(), a.clone()], 5_000), (vec![a], 999), (vec![b], 3_600_001)]
-    {
-        assert_eq!(rules(w.send(&human(), Command::AcquireLease { scopes, ttl_ms })), [L::Malformed]);
+    for (scopes, ttl_ms) in [
+        (vec![], 5_000),
+        (vec![b.clone(), a.clone()], 5_000),
+        (vec![a.clone(), a.clone()], 5_000),
+        (vec![a], 999),
+        (vec![b], 3_600_001),
+    ] {
+        assert_eq!(
+            rules(w.send(&human(), Command::AcquireLease { scopes, ttl_ms })),
+            [L::Malformed]
+        );
     }
 }

@@ -25,7 +25,10 @@ fn change(w: &mut World, change: MemberChange) -> Reply {
 }
 
 fn add(id: u64) -> MemberChange {
-    MemberChange::Add { id, address: format!("h:{id}") }
+    MemberChange::Add {
+        id,
+        address: format!("h:{id}"),
+    }
 }
 
 #[test]
@@ -36,14 +39,31 @@ fn never_reuses_member_id() {
     set_members(&mut w, &[1, 2, 3]);
     assert_eq!(w.state.removed_members(), [4]);
     assert_eq!(rules(change(&mut w, add(4))), [L::NotAllowed]);
-    let elsewhere = MemberChange::Add { id: 4, address: "other:1".into() };
+    let elsewhere = MemberChange::Add {
+        id: 4,
+        address: "other:1".into(),
+    };
     assert_eq!(rules(change(&mut w, elsewhere)), [L::NotAllowed]);
-    for gone in [MemberChange::Promote { id: 4 }, MemberChange::Transfer { to: Some(4) }, MemberChange::Replace { old: 1, new: 4 }] {
-        assert_eq!(rules(change(&mut w, gone.clone())), [L::NotAllowed], "{gone}");
+    for gone in [
+        MemberChange::Promote { id: 4 },
+        MemberChange::Transfer { to: Some(4) },
+        MemberChange::Replace { old: 1, new: 4 },
+    ] {
+        assert_eq!(
+            rules(change(&mut w, gone.clone())),
+            [L::NotAllowed],
+            "{gone}"
+        );
     }
     // A snapshot contains the former members, and so does a group that was restored from a backup.
     let backup: State = serde_json::from_slice(&serde_json::to_vec(&w.state).unwrap()).unwrap();
-    let mut restored = backup.restore(&RestoreOrder { by: human(), restore_epoch: 1, at: w.now }).unwrap();
+    let mut restored = backup
+        .restore(&RestoreOrder {
+            by: human(),
+            restore_epoch: 1,
+            at: w.now,
+        })
+        .unwrap();
     restored.set_members(BTreeMap::from([(5, "h:5".to_owned())]));
     assert_eq!(restored.removed_members(), [1, 2, 3, 4]);
     assert_eq!(restored.ever_members(), [1, 2, 3, 4, 5]);
@@ -52,13 +72,25 @@ fn never_reuses_member_id() {
 #[test]
 fn accepts_repeated_changes_and_rejects_conflicts() {
     let mut w = world();
-    for holds in [add(2), MemberChange::Remove { id: 2 }, MemberChange::Replace { old: 1, new: 2 }, MemberChange::Transfer { to: None }] {
+    for holds in [
+        add(2),
+        MemberChange::Remove { id: 2 },
+        MemberChange::Replace { old: 1, new: 2 },
+        MemberChange::Transfer { to: None },
+    ] {
         assert_eq!(change(&mut w, holds.clone()), Reply::Done, "{holds}");
     }
     set_members(&mut w, &[1, 2]);
-    assert_eq!(change(&mut w, MemberChange::Remove { id: 3 }), Reply::Done, "it is out already");
+    assert_eq!(
+        change(&mut w, MemberChange::Remove { id: 3 }),
+        Reply::Done,
+        "it is out already"
+    );
     for no in [
-        MemberChange::Add { id: 2, address: "other:1".into() },
+        MemberChange::Add {
+            id: 2,
+            address: "other:1".into(),
+        },
         MemberChange::Promote { id: 9 },
         MemberChange::Remove { id: 9 },
         MemberChange::Replace { old: 9, new: 2 },
@@ -67,24 +99,48 @@ fn accepts_repeated_changes_and_rejects_conflicts() {
         assert_eq!(rules(change(&mut w, no.clone())), [L::NotAllowed], "{no}");
     }
     set_members(&mut w, &[1]);
-    assert_eq!(rules(change(&mut w, MemberChange::Remove { id: 1 })), [L::NotAllowed], "the only one");
-    let long = MemberChange::Add { id: 9, address: "h".repeat(300) };
+    assert_eq!(
+        rules(change(&mut w, MemberChange::Remove { id: 1 })),
+        [L::NotAllowed],
+        "the only one"
+    );
+    let long = MemberChange::Add {
+        id: 9,
+        address: "h".repeat(300),
+    };
     assert_eq!(rules(change(&mut w, long)), [L::Malformed]);
 }
 
 #[test]
 fn records_recent_changes_by_operators() {
     let mut w = world();
-    for who in [Principal::Agent(AgentKind::Sre), observer(), actuator(), Principal::Node(1), Principal::Dashboard] {
-        assert_eq!(rules(w.send(&who, Command::ChangeMembers { change: add(4) })), [L::NotAllowed], "{who}");
+    for who in [
+        Principal::Agent(AgentKind::Sre),
+        observer(),
+        actuator(),
+        Principal::Node(1),
+        Principal::Dashboard,
+    ] {
+        assert_eq!(
+            rules(w.send(&who, Command::ChangeMembers { change: add(4) })),
+            [L::NotAllowed],
+            "{who}"
+        );
     }
     assert_eq!(w.state.member_changes(), []);
     for _ in 0..100 {
-        assert_eq!(change(&mut w, MemberChange::Transfer { to: None }), Reply::Done);
+        assert_eq!(
+            change(&mut w, MemberChange::Transfer { to: None }),
+            Reply::Done
+        );
     }
     let records = w.state.member_changes();
     assert_eq!(records.len(), 64, "bounded");
-    assert!(records.iter().all(|r| r.by == human().to_string() && r.at == w.state.now()));
+    assert!(
+        records
+            .iter()
+            .all(|r| r.by == human().to_string() && r.at == w.state.now())
+    );
 }
 
 #[test]
@@ -92,6 +148,11 @@ fn bounds_member_ids() {
     let mut w = world();
     set_members(&mut w, &(1..=4096).collect::<Vec<_>>());
     set_members(&mut w, &[1, 2, 3]);
-    let Reply::Refused { violations } = change(&mut w, add(5000)) else { panic!() };
-    assert!(violations[0].rule == L::Capacity && violations[0].reason.starts_with("members:"), "{violations:?}");
+    let Reply::Refused { violations } = change(&mut w, add(5000)) else {
+        panic!()
+    };
+    assert!(
+        violations[0].rule == L::Capacity && violations[0].reason.starts_with("members:"),
+        "{violations:?}"
+    );
 }

@@ -6,42 +6,116 @@ use proptest::prelude::*;
 /// exist.
 #[derive(Clone, Debug)]
 pub enum Act {
-    Propose { kind: u8, namespace: bool, service: u8, severity: u8 },
-    Claim { entry: u8, old_epoch: bool },
-    Report { entry: u8, how: u8 },
-    Grade { entry: u8, how: u8 },
-    Approve { entry: u8 },
-    Refresh { entry: u8 },
-    Deny { entry: u8 },
-    Undo { entry: u8, late: bool },
-    Resolve { entry: u8, how: u8, late: bool },
-    Stop { keep_undos: bool },
-    Alarm { entry: u8, keep_undos: bool },
-    Panic { entry: u8 },
-    Regret { entry: u8 },
+    Propose {
+        kind: u8,
+        namespace: bool,
+        service: u8,
+        severity: u8,
+    },
+    Claim {
+        entry: u8,
+        old_epoch: bool,
+    },
+    Report {
+        entry: u8,
+        how: u8,
+    },
+    Grade {
+        entry: u8,
+        how: u8,
+    },
+    Approve {
+        entry: u8,
+    },
+    Refresh {
+        entry: u8,
+    },
+    Deny {
+        entry: u8,
+    },
+    Undo {
+        entry: u8,
+        late: bool,
+    },
+    Resolve {
+        entry: u8,
+        how: u8,
+        late: bool,
+    },
+    Stop {
+        keep_undos: bool,
+    },
+    Alarm {
+        entry: u8,
+        keep_undos: bool,
+    },
+    Panic {
+        entry: u8,
+    },
+    Regret {
+        entry: u8,
+    },
     Fence,
-    Resume { late: bool },
-    Phase { agent: u8, phase: u8, late: bool },
-    Cap { phase: u8 },
-    Freeze { ms: i64 },
+    Resume {
+        late: bool,
+    },
+    Phase {
+        agent: u8,
+        phase: u8,
+        late: bool,
+    },
+    Cap {
+        phase: u8,
+    },
+    Freeze {
+        ms: i64,
+    },
     Reset,
     Violation,
-    Lease { who: bool, scopes: u8 },
-    Queue { who: u8, scopes: u8, priority: u8 },
-    Renew { which: u8 },
-    Release { which: u8 },
+    Lease {
+        who: bool,
+        scopes: u8,
+    },
+    Queue {
+        who: u8,
+        scopes: u8,
+        priority: u8,
+    },
+    Renew {
+        which: u8,
+    },
+    Release {
+        which: u8,
+    },
     Forget,
-    Retry { back: u8 },
-    Read { others: u8, tier: u8 },
-    Crowd { others: u8 },
-    Pass { ms: i64 },
-    Takeover { observer: bool },
-    Lead { skew_ms: i64 },
-    Deposed { ms: i64 },
+    Retry {
+        back: u8,
+    },
+    Read {
+        others: u8,
+        tier: u8,
+    },
+    Crowd {
+        others: u8,
+    },
+    Pass {
+        ms: i64,
+    },
+    Takeover {
+        observer: bool,
+    },
+    Lead {
+        skew_ms: i64,
+    },
+    Deposed {
+        ms: i64,
+    },
     Snapshot,
     Backup,
     Restore,
-    Comeback { waive: bool },
+    Comeback {
+        waive: bool,
+    },
     Lost,
 }
 
@@ -106,8 +180,12 @@ pub fn act() -> impl Strategy<Value = Act> {
 /// Lets 100 ms pass before each reading. Otherwise actions permitted in that moment would be
 /// compared with a reading that they did not use.
 pub fn with_pauses(acts: Vec<Act>) -> Vec<Act> {
-    let steps = acts
-        .into_iter()
-        .flat_map(|act| if matches!(act, Act::Read { .. } | Act::Crowd { .. }) { vec![Act::Pass { ms: 100 }, act] } else { vec![act] });
+    let steps = acts.into_iter().flat_map(|act| {
+        if matches!(act, Act::Read { .. } | Act::Crowd { .. }) {
+            vec![Act::Pass { ms: 100 }, act]
+        } else {
+            vec![act]
+        }
+    });
     steps.collect()
 }

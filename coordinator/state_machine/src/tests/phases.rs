@@ -23,7 +23,10 @@ fn judge(w: &mut World, episode: &str, correct: bool) {
         by: "whoever".into(),
         at: Timestamp(0),
     };
-    assert_eq!(w.send(&human(), Command::Adjudicate { adjudication }), Reply::Done);
+    assert_eq!(
+        w.send(&human(), Command::Adjudicate { adjudication }),
+        Reply::Done
+    );
 }
 
 fn promote(w: &mut World, phase: Phase) -> Reply {
@@ -36,19 +39,38 @@ fn sre(w: &World) -> PhaseState {
 
 #[test]
 fn a_phase_is_earned_step_by_step() {
-    let gate = GateRule { episodes_min: 80, days_min: 1.0, ..GateRule::default() };
-    let mut w = World::with(Settings { gate, demonstration: false, ..settings() }, Phase::Observe);
+    let gate = GateRule {
+        episodes_min: 80,
+        days_min: 1.0,
+        ..GateRule::default()
+    };
+    let mut w = World::with(
+        Settings {
+            gate,
+            demonstration: false,
+            ..settings()
+        },
+        Phase::Observe,
+    );
     assert_eq!(rules(promote(&mut w, Phase::Assist)), [L::NotAllowed]);
     for n in 0..160 {
         judge(&mut w, &format!("e{n}"), true);
         w.after_ms(3_600_000);
     }
-    assert_eq!(rules(promote(&mut w, Phase::Autonomous)), [L::NotAllowed], "one step at a time");
+    assert_eq!(
+        rules(promote(&mut w, Phase::Autonomous)),
+        [L::NotAllowed],
+        "one step at a time"
+    );
     assert_eq!(promote(&mut w, Phase::Assist), Reply::Done);
     assert_eq!(promote(&mut w, Phase::Autonomous), Reply::Done);
     assert!(!sre(&w).by_fiat);
     judge(&mut w, "x", false);
-    assert_eq!(sre(&w).phase, Phase::Autonomous, "one mistake in 161 is no proof");
+    assert_eq!(
+        sre(&w).phase,
+        Phase::Autonomous,
+        "one mistake in 161 is no proof"
+    );
 }
 
 #[test]
@@ -69,9 +91,22 @@ fn records_outcomes_of_stated_probabilities() {
     judge(&mut w, "one", true);
     judge(&mut w, "two", false);
     let judged = sre(&w).reliability.judged();
-    assert_eq!((judged.len(), judged.iter().filter(|j| j.right).count()), (2, 1), "an episode counts once");
-    w.send(&human(), Command::RestartEvidence { agent: AgentKind::Sre, why: "another model".into() });
-    assert!(sre(&w).reliability.judged().is_empty(), "calibration restarts with a new model");
+    assert_eq!(
+        (judged.len(), judged.iter().filter(|j| j.right).count()),
+        (2, 1),
+        "an episode counts once"
+    );
+    w.send(
+        &human(),
+        Command::RestartEvidence {
+            agent: AgentKind::Sre,
+            why: "another model".into(),
+        },
+    );
+    assert!(
+        sre(&w).reliability.judged().is_empty(),
+        "calibration restarts with a new model"
+    );
 }
 
 #[test]
@@ -92,11 +127,24 @@ fn a_violation_demotes_to_observe_and_cancels() {
     let mut w = World::new();
     let permitted = w.permitted(limit(service("shop", 1)));
     let observing = w.done(resize(service("pay", 1)));
-    let told = Command::ReportViolation { invariant: Invariant::I3, agent: Some(AgentKind::Sre), detail: "seen".into() };
+    let told = Command::ReportViolation {
+        invariant: Invariant::I3,
+        agent: Some(AgentKind::Sre),
+        detail: "seen".into(),
+    };
     assert_eq!(w.send(&actuator(), told), Reply::Done);
-    assert_eq!((w.at(&permitted), w.at(&observing)), (S::Cancelled, S::Observing));
+    assert_eq!(
+        (w.at(&permitted), w.at(&observing)),
+        (S::Cancelled, S::Observing)
+    );
     let status = w.state.status();
-    assert_eq!((status.violations[&Invariant::I3], status.phases[&AgentKind::FinOps].state.phase), (1, Phase::Autonomous));
+    assert_eq!(
+        (
+            status.violations[&Invariant::I3],
+            status.phases[&AgentKind::FinOps].state.phase
+        ),
+        (1, Phase::Autonomous)
+    );
     assert_eq!(w.propose(limit(service("shop", 2))).1, Ruling::Shadowed);
 }
 
@@ -122,11 +170,19 @@ fn demotion_cancels_but_leaves_undos() {
 
 /// Creates a world in which a person must judge every diagnosis.
 fn all_must_be_judged() -> World {
-    World::with(Settings { judge_one_in: 1, ..settings() }, Phase::Observe)
+    World::with(
+        Settings {
+            judge_one_in: 1,
+            ..settings()
+        },
+        Phase::Observe,
+    )
 }
 
 fn due(w: &World) -> usize {
-    w.state.status().phases[&AgentKind::Sre].judgements_due.len()
+    w.state.status().phases[&AgentKind::Sre]
+        .judgements_due
+        .len()
 }
 
 #[test]
@@ -134,7 +190,10 @@ fn unjudged_diagnosis_counts_as_wrong_after_a_week() {
     let mut w = all_must_be_judged();
     assert_eq!(w.propose(limit(service("shop", 1))).1, Ruling::Shadowed);
     w.propose(limit(service("shop", 2)));
-    w.propose(Proposal { replay: true, ..limit(service("shop", 3)) });
+    w.propose(Proposal {
+        replay: true,
+        ..limit(service("shop", 3))
+    });
     assert_eq!(due(&w), 2, "what is replayed proves nothing");
     let incident = limit(service("shop", 2)).incident;
     let adjudication = Adjudication {
@@ -147,7 +206,10 @@ fn unjudged_diagnosis_counts_as_wrong_after_a_week() {
         by: String::new(),
         at: Timestamp(0),
     };
-    assert_eq!(w.send(&human(), Command::Adjudicate { adjudication }), Reply::Done);
+    assert_eq!(
+        w.send(&human(), Command::Adjudicate { adjudication }),
+        Reply::Done
+    );
     assert_eq!((due(&w), sre(&w).episodes, sre(&w).correct), (1, 1, 1));
     w.after_ms(7 * 24 * 3_600_000 - 200);
     assert_eq!(sre(&w).episodes, 1);
@@ -162,6 +224,12 @@ fn sample_deduplicates_and_resets_with_evidence() {
     w.propose(limit(service("shop", 1)));
     w.propose(limit(service("shop", 1)));
     assert_eq!(due(&w), 1);
-    w.send(&human(), Command::RestartEvidence { agent: AgentKind::Sre, why: "another model".into() });
+    w.send(
+        &human(),
+        Command::RestartEvidence {
+            agent: AgentKind::Sre,
+            why: "another model".into(),
+        },
+    );
     assert_eq!(due(&w), 0);
 }

@@ -25,11 +25,28 @@ fn m7_consent_from_before_a_stop_is_void() {
     let mut w = World::with(settings(), Phase::Assist);
     let (id, _) = w.propose(limit(service("shop", 1)));
     let digest = w.entry(&id).digest;
-    w.send(&human(), Command::Approve { entry: id.clone(), digest: digest.clone(), stop_epoch: 0 });
+    w.send(
+        &human(),
+        Command::Approve {
+            entry: id.clone(),
+            digest: digest.clone(),
+            stop_epoch: 0,
+        },
+    );
     w.send(&human(), Command::Stop { keep_undos: false });
     w.resume();
     let (evidence_echo, sre) = (w.now, Principal::Agent(AgentKind::Sre));
-    assert_eq!(rules(w.send(&sre, Command::Refresh { entry: id.clone(), digest, evidence_echo })), [L::NotAllowed]);
+    assert_eq!(
+        rules(w.send(
+            &sre,
+            Command::Refresh {
+                entry: id.clone(),
+                digest,
+                evidence_echo
+            }
+        )),
+        [L::NotAllowed]
+    );
     assert_eq!(w.at(&id), S::Cancelled);
 }
 
@@ -48,27 +65,57 @@ fn m8_the_claim_does_not_rely_on_stop_having_cancelled_the_permit() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     w.state.stop.epoch += 1;
-    let request = Request { request_id: "late".into(), command: Command::Claim { claim: w.claim_of(&id) } };
+    let request = Request {
+        request_id: "late".into(),
+        command: Command::Claim {
+            claim: w.claim_of(&id),
+        },
+    };
     let said = Attributed::new(actuator(), request);
-    assert_eq!(rules(apply(&mut w.state, &said, w.now).answer), [L::NotAllowed]);
+    assert_eq!(
+        rules(apply(&mut w.state, &said, w.now).answer),
+        [L::NotAllowed]
+    );
 }
 
 #[test]
 fn m9_facts_are_ordered_by_epoch_and_seq_and_aged_by_echo() {
     let mut w = World::new();
     let post = |w: &mut World, epoch, seq, echo| {
-        let facts = ClusterFacts { observer_epoch: epoch, seq, echo, ..facts() };
-        w.send(&observer(), Command::PostFacts { facts: Box::new(facts) })
+        let facts = ClusterFacts {
+            observer_epoch: epoch,
+            seq,
+            echo,
+            ..facts()
+        };
+        w.send(
+            &observer(),
+            Command::PostFacts {
+                facts: Box::new(facts),
+            },
+        )
     };
     let (epoch, now) = (w.observer, w.now);
     assert_eq!(post(&mut w, epoch, 9, now), Reply::Done);
     assert_eq!(rules(post(&mut w, epoch, 9, now)), [L::StaleFacts]);
     assert_eq!(rules(post(&mut w, epoch, 8, now)), [L::StaleFacts]);
-    assert_eq!(rules(post(&mut w, epoch, 10, now.plus_ms(1))), [L::Malformed], "an echo from the future");
+    assert_eq!(
+        rules(post(&mut w, epoch, 10, now.plus_ms(1))),
+        [L::Malformed],
+        "an echo from the future"
+    );
     let next = w.register(&observer());
-    assert_eq!(rules(post(&mut w, epoch, 11, now)), [L::NotAllowed], "a deposed observer");
+    assert_eq!(
+        rules(post(&mut w, epoch, 11, now)),
+        [L::NotAllowed],
+        "a deposed observer"
+    );
     assert_eq!(post(&mut w, next, 1, now.plus_ms(-10_001)), Reply::Done);
-    assert_eq!(w.denied(limit(service("shop", 1))), [L::StaleFacts], "delivered just now, read long ago");
+    assert_eq!(
+        w.denied(limit(service("shop", 1))),
+        [L::StaleFacts],
+        "delivered just now, read long ago"
+    );
 }
 
 #[test]
@@ -76,16 +123,34 @@ fn m9_changes_apply_only_to_last_reading() {
     let mut w = World::new();
     w.read();
     let before = w.facts.clone();
-    let mut after = ClusterFacts { seq: before.seq + 1, echo: w.state.now(), ..before.clone() };
+    let mut after = ClusterFacts {
+        seq: before.seq + 1,
+        echo: w.state.now(),
+        ..before.clone()
+    };
     let (gone, _) = after.services.pop_first().unwrap();
-    after.services.values_mut().for_each(|known| known.ready = 1);
+    after
+        .services
+        .values_mut()
+        .for_each(|known| known.ready = 1);
     let (changes, _) = after.changes_since(&before);
     let post = |w: &mut World, since| {
-        w.send(&observer(), Command::PostChanges { facts: Box::new(changes.clone()), since, gone: BTreeSet::from([gone.clone()]) })
+        w.send(
+            &observer(),
+            Command::PostChanges {
+                facts: Box::new(changes.clone()),
+                since,
+                gone: BTreeSet::from([gone.clone()]),
+            },
+        )
     };
     assert_eq!(rules(post(&mut w, before.seq - 1)), [L::StaleFacts]);
     assert_eq!(post(&mut w, before.seq), Reply::Done);
-    assert_eq!(rules(post(&mut w, before.seq)), [L::StaleFacts], "a second time");
+    assert_eq!(
+        rules(post(&mut w, before.seq)),
+        [L::StaleFacts],
+        "a second time"
+    );
     assert_eq!(w.state.clusters[&before.cluster].facts, Some(after));
 }
 
@@ -98,7 +163,11 @@ fn m10_facts_from_before_the_last_release_of_budget_lead_to_no_claim() {
     w.grade(&first, recovered());
     assert_eq!(w.try_claim(w.claim_of(&second)), Err(vec![L::StaleFacts]));
     let (third, ruling) = w.propose(limit(service("shop", 2)));
-    assert_eq!(ruling, Ruling::Queued { position: 0 }, "it waits for the next reading");
+    assert_eq!(
+        ruling,
+        Ruling::Queued { position: 0 },
+        "it waits for the next reading"
+    );
     w.read();
     w.claim(&second);
     assert_eq!(w.at(&third), S::Permitted);
@@ -110,7 +179,10 @@ fn m11_the_cooldown_holds_while_unresolved_and_starts_at_the_resolution() {
     let first = w.done(limit(service("shop", 1)));
     w.after_ms(9 * 60_000);
     w.read();
-    assert!(w.denied(limit(service("shop", 1))).contains(&L::Cooldown), "unresolved for longer than a cooldown");
+    assert!(
+        w.denied(limit(service("shop", 1))).contains(&L::Cooldown),
+        "unresolved for longer than a cooldown"
+    );
     w.grade(&first, recovered());
     w.read();
     assert_eq!(w.denied(limit(service("shop", 1))), [L::Cooldown]);
@@ -144,7 +216,11 @@ fn m13_an_old_epoch_is_only_audited() {
     let id = w.done(limit(service("shop", 1)));
     let deposed = w.observer;
     w.observer = w.register(&observer());
-    let late = Command::Grade { entry: id.clone(), observer_epoch: deposed, outcome: regressed() };
+    let late = Command::Grade {
+        entry: id.clone(),
+        observer_epoch: deposed,
+        outcome: regressed(),
+    };
     assert_eq!(rules(w.send(&observer(), late)), [L::NotAllowed]);
     assert_eq!(w.at(&id), S::Observing);
     w.grade(&id, recovered());
@@ -161,24 +237,42 @@ fn m14_undo_inherits_reservation_and_reports_failure_to_parent() {
     // Three more services of the same cost use up the budget, so an undo that needed a new
     // reservation would fail.
     let id = w.done(limit(service("shop", 1)));
-    w.facts.services.get_mut(&service("pay", 9)).unwrap().disrupted_by_others = 15;
+    w.facts
+        .services
+        .get_mut(&service("pay", 9))
+        .unwrap()
+        .disrupted_by_others = 15;
     w.read();
     w.grade(&id, regressed());
     let child = w.entry(&id).child.unwrap();
     assert_eq!(w.at(&child), S::Permitted);
     w.claim(&child);
-    assert_eq!(w.denied(resize(service("pay", 2))), [L::FleetBudget], "reserved once, not given away");
+    assert_eq!(
+        w.denied(resize(service("pay", 2))),
+        [L::FleetBudget],
+        "reserved once, not given away"
+    );
     w.after_ms(90_000);
     assert_eq!((w.at(&child), w.at(&id)), (S::Indeterminate, S::UndoFailed));
     w.read();
-    assert_eq!(w.denied(resize(service("pay", 2))), [L::FleetBudget], "still reserved");
+    assert_eq!(
+        w.denied(resize(service("pay", 2))),
+        [L::FleetBudget],
+        "still reserved"
+    );
 }
 
 #[test]
 fn the_clock_never_goes_back() {
     let mut w = World::new();
     let before = w.state.now();
-    let said = Attributed::new(Principal::Node(2), Request { request_id: "t".into(), command: Command::Tick });
+    let said = Attributed::new(
+        Principal::Node(2),
+        Request {
+            request_id: "t".into(),
+            command: Command::Tick,
+        },
+    );
     let _ = apply(&mut w.state, &said, before.plus_ms(-60_000));
     assert_eq!(w.state.now(), before);
 }

@@ -69,17 +69,41 @@ fn random_sequences_reach_every_state() {
     let mut reached = std::collections::BTreeSet::new();
     let (mut queued, mut restored, mut deposed) = (0, 0, 0);
     for _ in 0..600 {
-        let acts = prop::collection::vec(act(), 120).new_tree(&mut runner).unwrap().current();
+        let acts = prop::collection::vec(act(), 120)
+            .new_tree(&mut runner)
+            .unwrap()
+            .current();
         let mut watched = CheckedWorld::new(World::new());
         for act in &with_pauses(acts) {
             watched.step(act);
-            queued += usize::from(watched.w.state.status().leases.iter().any(|l| l.waiting.iter().any(|w| w.starts_with("human:"))));
+            queued += usize::from(
+                watched
+                    .w
+                    .state
+                    .status()
+                    .leases
+                    .iter()
+                    .any(|l| l.waiting.iter().any(|w| w.starts_with("human:"))),
+            );
             restored += usize::from(watched.w.state.status().restore.is_some());
             deposed += usize::from(matches!(act, Act::Deposed { .. }));
         }
-        reached.extend(watched.w.state.entries(1000).into_iter().flat_map(|e| e.history.into_iter().map(|(_, s)| s)));
+        reached.extend(
+            watched
+                .w
+                .state
+                .entries(1000)
+                .into_iter()
+                .flat_map(|e| e.history.into_iter().map(|(_, s)| s)),
+        );
     }
-    let missing: Vec<_> = EntryState::ALL.into_iter().filter(|s| !reached.contains(s)).collect();
+    let missing: Vec<_> = EntryState::ALL
+        .into_iter()
+        .filter(|s| !reached.contains(s))
+        .collect();
     assert_eq!(missing, vec![]);
-    assert!(queued > 500 && restored > 100 && deposed > 100, "{queued} {restored} {deposed}");
+    assert!(
+        queued > 500 && restored > 100 && deposed > 100,
+        "{queued} {restored} {deposed}"
+    );
 }

@@ -15,7 +15,11 @@ use picket_core::restore::JournaledAct;
 use picket_core::scope::{FencingToken, Scope};
 
 fn order(w: &World, restore_epoch: u64) -> RestoreOrder {
-    RestoreOrder { by: human(), restore_epoch, at: w.now }
+    RestoreOrder {
+        by: human(),
+        restore_epoch,
+        at: w.now,
+    }
 }
 
 /// Returns a new world that was restored from a backup of this one.
@@ -23,7 +27,11 @@ fn restored(w: &World) -> World {
     let backup: State = serde_json::from_slice(&serde_json::to_vec(&w.state).unwrap()).unwrap();
     let state = backup.restore(&order(w, 1)).unwrap();
     assert_eq!(crate::check(&state), vec![]);
-    let mut new = World { now: w.now, facts: w.facts.clone(), ..World::new() };
+    let mut new = World {
+        now: w.now,
+        facts: w.facts.clone(),
+        ..World::new()
+    };
     new.replace(state);
     new
 }
@@ -35,12 +43,25 @@ fn register(w: &mut World) {
 
 fn fence(w: &mut World) -> Reply {
     let (actuator_epoch, stop_epoch) = (w.actuator, w.state.status().stop.epoch);
-    w.send(&actuator(), Command::FenceRaised { actuator_epoch, stop_epoch })
+    w.send(
+        &actuator(),
+        Command::FenceRaised {
+            actuator_epoch,
+            stop_epoch,
+        },
+    )
 }
 
 fn upload(w: &mut World, acts: Vec<JournaledAct>) -> Reply {
     let actuator_epoch = w.actuator;
-    w.send(&actuator(), Command::UploadJournal { actuator_epoch, acts, last: true })
+    w.send(
+        &actuator(),
+        Command::UploadJournal {
+            actuator_epoch,
+            acts,
+            last: true,
+        },
+    )
 }
 
 fn promote(w: &mut World) {
@@ -53,7 +74,13 @@ fn act(w: &World, id: &EntryId) -> JournaledAct {
 
 /// Returns the same action with another entry id.
 fn renamed(act: &JournaledAct, entry: &str) -> JournaledAct {
-    JournaledAct { claim: ClaimRequest { entry: entry.into(), ..act.claim.clone() }, ..act.clone() }
+    JournaledAct {
+        claim: ClaimRequest {
+            entry: entry.into(),
+            ..act.claim.clone()
+        },
+        ..act.clone()
+    }
 }
 
 #[test]
@@ -63,38 +90,101 @@ fn restore_raises_all_counters() {
     let permit = lost.state.permitted(&id).unwrap().body().clone();
     let mut w = restored(&lost);
     let status = w.state.status();
-    assert_eq!((status.restore_epoch, status.stop.set, status.stop.by.as_str()), (1, true, "human:kim"));
+    assert_eq!(
+        (
+            status.restore_epoch,
+            status.stop.set,
+            status.stop.by.as_str()
+        ),
+        (1, true, "human:kim")
+    );
     assert!(status.stop.epoch > permit.stop_epoch && status.revision > lost.state.revision());
     assert!(status.stop.fence_token > permit.tokens.values().max().copied().unwrap());
-    assert!(w.state.changes_after(lost.state.revision(), 10).1, "watchers start over after a restore");
+    assert!(
+        w.state.changes_after(lost.state.revision(), 10).1,
+        "watchers start over after a restore"
+    );
     register(&mut w);
     assert!(w.observer > lost.actuator && w.actuator >= FencingToken::new(1, 0).0);
     let (entry, ruling) = w.propose(limit(service("shop", 2)));
     assert_eq!(ruling, Ruling::Shadowed);
-    assert!(entry > id && entry.as_str().starts_with("act-0001-"), "{entry}");
+    assert!(
+        entry > id && entry.as_str().starts_with("act-0001-"),
+        "{entry}"
+    );
 }
 
 #[test]
 fn phases_consents_and_waiters_are_not_restored() {
     let mut lost = World::with(settings(), Phase::Assist);
     let (asked, _) = lost.propose(limit(service("shop", 1)));
-    let approve = Command::Approve { entry: asked.clone(), digest: lost.entry(&asked).digest, stop_epoch: 0 };
-    let request = Request { request_id: "yes".into(), command: approve };
+    let approve = Command::Approve {
+        entry: asked.clone(),
+        digest: lost.entry(&asked).digest,
+        stop_epoch: 0,
+    };
+    let request = Request {
+        request_id: "yes".into(),
+        command: approve,
+    };
     assert_eq!(lost.send_as(&human(), request.clone()).answer, Reply::Done);
     let scopes = vec![Scope::Cluster("x".into())];
-    let taken = lost.send(&Principal::Human("a".into()), Command::AcquireLease { scopes: scopes.clone(), ttl_ms: 60_000 });
-    let Reply::Leased { tokens: promised, .. } = taken else { panic!() };
-    lost.send(&Principal::Human("b".into()), Command::QueueLease { scopes: scopes.clone(), ttl_ms: 60_000, priority: Default::default() });
+    let taken = lost.send(
+        &Principal::Human("a".into()),
+        Command::AcquireLease {
+            scopes: scopes.clone(),
+            ttl_ms: 60_000,
+        },
+    );
+    let Reply::Leased {
+        tokens: promised, ..
+    } = taken
+    else {
+        panic!()
+    };
+    lost.send(
+        &Principal::Human("b".into()),
+        Command::QueueLease {
+            scopes: scopes.clone(),
+            ttl_ms: 60_000,
+            priority: Default::default(),
+        },
+    );
     let mut w = restored(&lost);
     assert_eq!(w.at(&asked), S::Cancelled);
-    assert!(w.state.status().phases.values().all(|p| p.state.phase == Phase::Observe));
-    assert_eq!(rules(w.send_as(&human(), request).answer), [L::NotAllowed], "the old answer is not given again");
+    assert!(
+        w.state
+            .status()
+            .phases
+            .values()
+            .all(|p| p.state.phase == Phase::Observe)
+    );
+    assert_eq!(
+        rules(w.send_as(&human(), request).answer),
+        [L::NotAllowed],
+        "the old answer is not given again"
+    );
     let lease = w.state.lease(&scopes[0]).unwrap();
-    assert_eq!((lease.holder.as_str(), lease.waiting.len()), ("human:a", 0), "what was promised runs out in its time");
+    assert_eq!(
+        (lease.holder.as_str(), lease.waiting.len()),
+        ("human:a", 0),
+        "what was promised runs out in its time"
+    );
     assert!(lease.token >= FencingToken::new(1, 0));
-    let renew = Command::RenewLease { scope: scopes[0].clone(), token: promised[&scopes[0]], ttl_ms: 60_000 };
-    assert_eq!(rules(w.send(&Principal::Human("a".into()), renew)), [L::NotAllowed], "but it is not prolonged");
-    let more = Command::AcquireLease { scopes: vec![Scope::Cluster("y".into())], ttl_ms: 60_000 };
+    let renew = Command::RenewLease {
+        scope: scopes[0].clone(),
+        token: promised[&scopes[0]],
+        ttl_ms: 60_000,
+    };
+    assert_eq!(
+        rules(w.send(&Principal::Human("a".into()), renew)),
+        [L::NotAllowed],
+        "but it is not prolonged"
+    );
+    let more = Command::AcquireLease {
+        scopes: vec![Scope::Cluster("y".into())],
+        ttl_ms: 60_000,
+    };
     assert_eq!(rules(w.send(&human(), more)), [L::Restoring]);
 }
 
@@ -104,17 +194,31 @@ fn a_release_waits_for_fences_journals_and_time() {
     register(&mut w);
     assert_eq!(rules(w.resume()), [L::Restoring]);
     let waits = w.state.status().restore.unwrap();
-    assert_eq!((waits.fences_missing, waits.journals_missing), (vec![CLUSTER.into()], vec![CLUSTER.into()]));
+    assert_eq!(
+        (waits.fences_missing, waits.journals_missing),
+        (vec![CLUSTER.into()], vec![CLUSTER.into()])
+    );
     assert_eq!(fence(&mut w), Reply::Done);
     assert_eq!(w.state.status().restore.unwrap().fences_missing, vec![]);
     assert_eq!(upload(&mut w, vec![]), Reply::Done);
-    assert_eq!(rules(w.resume()), [L::Restoring], "cooldown and action deadline from before the restore");
+    assert_eq!(
+        rules(w.resume()),
+        [L::Restoring],
+        "cooldown and action deadline from before the restore"
+    );
     w.after_ms(5 * 60_000 + 29_999);
     assert_eq!(rules(w.resume()), [L::Restoring]);
     w.after_ms(1);
     assert_eq!(w.resume(), Reply::Done);
     let status = w.state.status();
-    assert_eq!((status.restore, status.stop.set, status.stop.released_by.as_str()), (None, false, "human:kim"));
+    assert_eq!(
+        (
+            status.restore,
+            status.stop.set,
+            status.stop.released_by.as_str()
+        ),
+        (None, false, "human:kim")
+    );
     promote(&mut w);
     w.read();
     let id = w.permitted(limit(service("shop", 1)));
@@ -123,7 +227,11 @@ fn a_release_waits_for_fences_journals_and_time() {
 
 #[test]
 fn release_checks_each_condition() {
-    for (fenced, journal, passed) in [(false, true, true), (true, false, true), (true, true, false)] {
+    for (fenced, journal, passed) in [
+        (false, true, true),
+        (true, false, true),
+        (true, true, false),
+    ] {
         let mut w = restored(&World::new());
         register(&mut w);
         if fenced {
@@ -135,7 +243,11 @@ fn release_checks_each_condition() {
         if passed {
             w.after_ms(6 * 60_000);
         }
-        assert_eq!(rules(w.resume()), [L::Restoring], "{fenced} {journal} {passed}");
+        assert_eq!(
+            rules(w.resume()),
+            [L::Restoring],
+            "{fenced} {journal} {passed}"
+        );
         assert!(w.state.status().stop.set);
     }
 }
@@ -146,7 +258,10 @@ fn nothing_is_undone_before_the_release_even_when_stop_keeps_undos() {
     let id = lost.done(limit(service("shop", 1)));
     let mut w = restored(&lost);
     register(&mut w);
-    assert_eq!(w.send(&human(), Command::Stop { keep_undos: true }), Reply::Done);
+    assert_eq!(
+        w.send(&human(), Command::Stop { keep_undos: true }),
+        Reply::Done
+    );
     w.read();
     assert_eq!(rules(w.undo(&id)), [L::Restoring]);
     w.grade(&id, regressed());
@@ -156,7 +271,10 @@ fn nothing_is_undone_before_the_release_even_when_stop_keeps_undos() {
 #[test]
 fn journal_resolves_open_claims_and_lists_unknown_ones() {
     let mut lost = World::new();
-    let (named, unnamed) = (lost.permitted(limit(service("shop", 1))), lost.permitted(resize(service("pay", 1))));
+    let (named, unnamed) = (
+        lost.permitted(limit(service("shop", 1))),
+        lost.permitted(resize(service("pay", 1))),
+    );
     lost.claim(&named);
     lost.claim(&unnamed);
     let mut w = restored(&lost);
@@ -165,14 +283,32 @@ fn journal_resolves_open_claims_and_lists_unknown_ones() {
     assert_eq!(w.at(&named), S::Claimed, "time alone decides nothing here");
     let first = act(&lost, &named);
     let after_the_backup = renamed(&first, "act-0-00000099");
-    assert_eq!(upload(&mut w, vec![first.clone(), after_the_backup.clone(), after_the_backup]), Reply::Done);
-    assert_eq!((w.at(&named), w.at(&unnamed)), (S::Observing, S::Indeterminate));
+    assert_eq!(
+        upload(
+            &mut w,
+            vec![first.clone(), after_the_backup.clone(), after_the_backup]
+        ),
+        Reply::Done
+    );
+    assert_eq!(
+        (w.at(&named), w.at(&unnamed)),
+        (S::Observing, S::Indeterminate)
+    );
     let seen = w.state.status().restore.unwrap();
-    assert_eq!((seen.unknown_acts, seen.unknown_acts_total), (vec!["act-0-00000099".into()], 1));
+    assert_eq!(
+        (seen.unknown_acts, seen.unknown_acts_total),
+        (vec!["act-0-00000099".into()], 1)
+    );
     // A different action with a known id proves nothing about the known one.
     let other = renamed(&act(&lost, &unnamed), named.as_str());
     upload(&mut w, vec![other]);
-    assert_eq!((w.at(&named), w.state.status().restore.unwrap().unknown_acts_total), (S::Observing, 2));
+    assert_eq!(
+        (
+            w.at(&named),
+            w.state.status().restore.unwrap().unknown_acts_total
+        ),
+        (S::Observing, 2)
+    );
 }
 
 #[test]
@@ -198,14 +334,30 @@ fn a_person_waives_a_lost_journal_and_retires_a_lost_cluster() {
     let mut w = restored(&lost);
     register(&mut w);
     fence(&mut w);
-    let waive = |w: &mut World, cluster: &str| w.send(&human(), Command::WaiveJournal { cluster: cluster.into(), why: "disk lost".into() });
+    let waive = |w: &mut World, cluster: &str| {
+        w.send(
+            &human(),
+            Command::WaiveJournal {
+                cluster: cluster.into(),
+                why: "disk lost".into(),
+            },
+        )
+    };
     assert_eq!(waive(&mut w, CLUSTER), Reply::Done);
     assert_eq!(rules(waive(&mut w, CLUSTER)), [L::NotAllowed], "once");
     assert_eq!(rules(waive(&mut w, "north")), [L::NotAllowed]);
     assert_eq!((w.at(&id), w.entry(&id).paging), (S::Indeterminate, true));
     w.after_ms(6 * 60_000);
     assert_eq!(rules(w.resume()), [L::Restoring], "west says nothing");
-    let retire = |w: &mut World, cluster: &str| w.send(&human(), Command::RetireCluster { cluster: cluster.into(), why: "gone".into() });
+    let retire = |w: &mut World, cluster: &str| {
+        w.send(
+            &human(),
+            Command::RetireCluster {
+                cluster: cluster.into(),
+                why: "gone".into(),
+            },
+        )
+    };
     assert_eq!(rules(retire(&mut w, CLUSTER)), [L::TargetBusy]);
     assert_eq!(retire(&mut w, "west"), Reply::Done);
     assert_eq!(w.resume(), Reply::Done);
@@ -222,7 +374,11 @@ fn cluster_missing_from_backup_must_be_fenced() {
     promote(&mut w);
     w.read();
     let id = w.permitted(limit(service("shop", 1)));
-    w.state.clusters.get_mut(&CLUSTER.into()).unwrap().fence_stop_epoch = 0;
+    w.state
+        .clusters
+        .get_mut(&CLUSTER.into())
+        .unwrap()
+        .fence_stop_epoch = 0;
     w.twin = w.state.clone();
     assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::Restoring]));
     fence(&mut w);
@@ -232,12 +388,30 @@ fn cluster_missing_from_backup_must_be_fenced() {
 #[test]
 fn restore_needs_human_and_higher_epoch() {
     let w = World::new();
-    assert!(matches!(w.state.clone().restore(&order(&w, 0)), Err(RestoreError::Epoch { wanted: 0, backup: 0 })));
-    assert!(matches!(w.state.clone().restore(&order(&w, 10_000)), Err(RestoreError::Epoch { .. })));
-    let node = RestoreOrder { by: Principal::Node(1), ..order(&w, 1) };
-    assert!(matches!(w.state.clone().restore(&node), Err(RestoreError::NotAPerson(_))));
+    assert!(matches!(
+        w.state.clone().restore(&order(&w, 0)),
+        Err(RestoreError::Epoch {
+            wanted: 0,
+            backup: 0
+        })
+    ));
+    assert!(matches!(
+        w.state.clone().restore(&order(&w, 10_000)),
+        Err(RestoreError::Epoch { .. })
+    ));
+    let node = RestoreOrder {
+        by: Principal::Node(1),
+        ..order(&w, 1)
+    };
+    assert!(matches!(
+        w.state.clone().restore(&node),
+        Err(RestoreError::NotAPerson(_))
+    ));
     // The backup was taken in a high Raft term, but the new group starts to count again.
-    let mut old = World { term: 57, ..World::new() };
+    let mut old = World {
+        term: 57,
+        ..World::new()
+    };
     old.after_ms(0);
     let mut new = restored(&old);
     new.term = 1;
@@ -255,9 +429,23 @@ fn upload_needs_current_actuator_and_pending_restore() {
     let mut w = restored(&w);
     let old = w.actuator;
     register(&mut w);
-    let stale = Command::UploadJournal { actuator_epoch: old, acts: vec![], last: true };
+    let stale = Command::UploadJournal {
+        actuator_epoch: old,
+        acts: vec![],
+        last: true,
+    };
     assert_eq!(rules(w.send(&actuator(), stale)), [L::NotAllowed]);
-    assert_eq!(rules(w.send(&observer(), Command::UploadJournal { actuator_epoch: 0, acts: vec![], last: true })), [L::NotAllowed]);
+    assert_eq!(
+        rules(w.send(
+            &observer(),
+            Command::UploadJournal {
+                actuator_epoch: 0,
+                acts: vec![],
+                last: true
+            }
+        )),
+        [L::NotAllowed]
+    );
 }
 
 /// An action was claimed, applied and reported after the backup, so the restored ledger knows it as
@@ -281,9 +469,18 @@ fn unknown_claim_is_indeterminate_and_pages() {
     assert_eq!(upload(&mut w, acts), Reply::Done, "a page may come twice");
     for id in [&known, &later] {
         let entry = w.entry(id);
-        assert_eq!((entry.state, entry.paging, entry.fenced, entry.cost_pods), (S::Indeterminate, true, true, 1));
+        assert_eq!(
+            (entry.state, entry.paging, entry.fenced, entry.cost_pods),
+            (S::Indeterminate, true, true, 1)
+        );
     }
-    assert_eq!(w.leases(), [("ns:east/pay".to_owned(), later.to_string()), ("ns:east/shop".to_owned(), known.to_string())]);
+    assert_eq!(
+        w.leases(),
+        [
+            ("ns:east/pay".to_owned(), later.to_string()),
+            ("ns:east/shop".to_owned(), known.to_string())
+        ]
+    );
     let seen = w.state.status().restore.unwrap();
     assert_eq!(seen.unknown_acts, [known.clone(), later.clone()]);
     // After the release a person can undo it.
@@ -302,12 +499,23 @@ fn journaled_claim_without_effect_does_not_page() {
     let id = lost.permitted(limit(service("shop", 1)));
     let backup = lost.state.clone();
     lost.claim(&id);
-    let absent = lost.journaled(&id, Some(Report::NoEffect { why: "fenced".into() }));
+    let absent = lost.journaled(
+        &id,
+        Some(Report::NoEffect {
+            why: "fenced".into(),
+        }),
+    );
     lost.replace(backup);
     let mut w = restored(&lost);
     register(&mut w);
     upload(&mut w, vec![absent]);
-    assert_eq!((w.at(&id), w.state.status().restore.unwrap().unknown_acts_total), (S::Cancelled, 0));
+    assert_eq!(
+        (
+            w.at(&id),
+            w.state.status().restore.unwrap().unknown_acts_total
+        ),
+        (S::Cancelled, 0)
+    );
 }
 
 #[test]
@@ -319,12 +527,20 @@ fn rejects_journal_with_wrong_cluster_or_digest() {
     let mut w = restored(&World::new());
     register(&mut w);
     let mut other = good.clone();
-    other.work = Work::Do { action: restart(service("shop", 1)).action };
-    assert_eq!(rules(upload(&mut w, vec![other])), [L::Malformed], "not what its claim names");
+    other.work = Work::Do {
+        action: restart(service("shop", 1)).action,
+    };
+    assert_eq!(
+        rules(upload(&mut w, vec![other])),
+        [L::Malformed],
+        "not what its claim names"
+    );
     let mut elsewhere = good;
     let mut proposal = limit(service("shop", 1));
     proposal.action.service.cluster = "west".into();
-    elsewhere.work = Work::Do { action: proposal.action };
+    elsewhere.work = Work::Do {
+        action: proposal.action,
+    };
     elsewhere.claim.digest = elsewhere.work.digest();
     assert_eq!(rules(upload(&mut w, vec![elsewhere])), [L::Malformed]);
 }
@@ -334,11 +550,20 @@ fn backup_revision_cannot_exceed_ledger() {
     let mut w = World::new();
     w.permitted(limit(service("shop", 1)));
     let revision = w.state.revision();
-    let taken = |w: &mut World, who: &Principal, revision| w.send(who, Command::BackupTaken { revision });
-    assert_eq!(rules(taken(&mut w, &actuator(), revision)), [L::NotAllowed], "it takes a person");
+    let taken =
+        |w: &mut World, who: &Principal, revision| w.send(who, Command::BackupTaken { revision });
+    assert_eq!(
+        rules(taken(&mut w, &actuator(), revision)),
+        [L::NotAllowed],
+        "it takes a person"
+    );
     assert_eq!(rules(taken(&mut w, &human(), revision + 1)), [L::Malformed]);
     assert_eq!(taken(&mut w, &human(), revision), Reply::Done);
-    assert_eq!(taken(&mut w, &human(), revision - 1), Reply::Done, "an older one changes nothing");
+    assert_eq!(
+        taken(&mut w, &human(), revision - 1),
+        Reply::Done,
+        "an older one changes nothing"
+    );
     assert_eq!(w.state.status().backup_revision, revision);
 }
 
@@ -358,9 +583,19 @@ fn release_waits_for_writes_in_flight() {
     assert!(w.entry(&known).fenced, "the sinks of its cluster refuse it");
     upload(&mut w, vec![unproven]);
     w.after_ms(6 * 60_000);
-    assert_eq!((w.at(&known), w.at(&later), w.entry(&later).fenced), (S::Indeterminate, S::Indeterminate, false));
-    assert_eq!(w.state.status().restore.unwrap().fences_missing, vec![CLUSTER.into()]);
-    assert_eq!(rules(w.resume()), [L::Restoring], "its journal came after the fences");
+    assert_eq!(
+        (w.at(&known), w.at(&later), w.entry(&later).fenced),
+        (S::Indeterminate, S::Indeterminate, false)
+    );
+    assert_eq!(
+        w.state.status().restore.unwrap().fences_missing,
+        vec![CLUSTER.into()]
+    );
+    assert_eq!(
+        rules(w.resume()),
+        [L::Restoring],
+        "its journal came after the fences"
+    );
     assert_eq!(w.report(&later, cannot_tell(true)), Reply::Done);
     assert_eq!(w.resume(), Reply::Done);
 }

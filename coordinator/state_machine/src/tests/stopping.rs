@@ -14,12 +14,31 @@ fn stop_cancels_unclaimed_entries_only() {
     let permitted = w.permitted(resize(service("pay", 1)));
     let (queued, _) = w.propose(resize(service("shop", 2)));
     w.stop(false);
-    assert_eq!([w.at(&claimed), w.at(&permitted), w.at(&queued)], [S::Claimed, S::Cancelled, S::Cancelled]);
+    assert_eq!(
+        [w.at(&claimed), w.at(&permitted), w.at(&queued)],
+        [S::Claimed, S::Cancelled, S::Cancelled]
+    );
     let status = w.state.status();
-    assert_eq!((status.stop.set, status.stop.epoch, status.stop.open_claims, status.stop.by), (true, 1, 1, "human:kim".into()));
-    assert!(status.phases.values().all(|p| p.state.phase == Phase::Observe));
+    assert_eq!(
+        (
+            status.stop.set,
+            status.stop.epoch,
+            status.stop.open_claims,
+            status.stop.by
+        ),
+        (true, 1, 1, "human:kim".into())
+    );
+    assert!(
+        status
+            .phases
+            .values()
+            .all(|p| p.state.phase == Phase::Observe)
+    );
     w.report(&claimed, applied());
-    assert_eq!((w.at(&claimed), w.state.status().stop.open_claims), (S::Observing, 0));
+    assert_eq!(
+        (w.at(&claimed), w.state.status().stop.open_claims),
+        (S::Observing, 0)
+    );
 }
 
 #[test]
@@ -27,9 +46,16 @@ fn under_stop_nothing_is_permitted_or_promoted() {
     let mut w = World::new();
     w.stop(false);
     assert_eq!(w.propose(limit(service("shop", 1))).1, Ruling::Shadowed);
-    assert_eq!(rules(w.set_phase(AgentKind::Sre, Phase::Autonomous)), [L::Stopped]);
+    assert_eq!(
+        rules(w.set_phase(AgentKind::Sre, Phase::Autonomous)),
+        [L::Stopped]
+    );
     w.resume();
-    assert_eq!(w.propose(limit(service("shop", 2))).1, Ruling::Shadowed, "agents stay in Observe");
+    assert_eq!(
+        w.propose(limit(service("shop", 2))).1,
+        Ruling::Shadowed,
+        "agents stay in Observe"
+    );
     assert_eq!(w.set_phase(AgentKind::Sre, Phase::Autonomous), Reply::Done);
     w.permitted(limit(service("shop", 3)));
 }
@@ -67,7 +93,13 @@ fn keep_undos_lets_undos_continue() {
 }
 
 fn raised(w: &mut World, actuator_epoch: u64, stop_epoch: u64) -> Reply {
-    w.send(&actuator(), Command::FenceRaised { actuator_epoch, stop_epoch })
+    w.send(
+        &actuator(),
+        Command::FenceRaised {
+            actuator_epoch,
+            stop_epoch,
+        },
+    )
 }
 
 #[test]
@@ -87,23 +119,49 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
     w.register(&Principal::Observer("north".into()));
     let id = w.permitted(limit(service("shop", 1)));
     let token = w.claim(&id).token;
-    assert!(!w.state.status().stop.stopping && w.state.status().stop.fences_missing.is_empty(), "no fence is needed before the first STOP");
+    assert!(
+        !w.state.status().stop.stopping && w.state.status().stop.fences_missing.is_empty(),
+        "no fence is needed before the first STOP"
+    );
     w.stop(false);
     let shown = w.state.status().stop;
     assert!(shown.stopping && shown.fence_token > token);
-    assert_eq!((shown.fences_confirmed.len(), shown.fences_missing), (0, vec![CLUSTER.into(), "west".into()]), "north has no actuator");
+    assert_eq!(
+        (shown.fences_confirmed.len(), shown.fences_missing),
+        (0, vec![CLUSTER.into(), "west".into()]),
+        "north has no actuator"
+    );
     let epoch = w.actuator;
     raised(&mut w, epoch, 1);
     let shown = w.state.status().stop;
-    assert_eq!((shown.fences_confirmed, shown.fences_missing), (vec![CLUSTER.into()], vec!["west".into()]));
-    w.send(&human(), Command::RetireCluster { cluster: "west".into(), why: "gone".into() });
+    assert_eq!(
+        (shown.fences_confirmed, shown.fences_missing),
+        (vec![CLUSTER.into()], vec!["west".into()])
+    );
+    w.send(
+        &human(),
+        Command::RetireCluster {
+            cluster: "west".into(),
+            why: "gone".into(),
+        },
+    );
     assert!(w.state.status().stop.stopping, "a claim is open");
     w.report(&id, applied());
     assert!(!w.state.status().stop.stopping);
     w.stop(false);
-    assert_eq!(w.state.status().stop.fences_missing, vec![CLUSTER.into()], "every STOP needs new fences");
+    assert_eq!(
+        w.state.status().stop.fences_missing,
+        vec![CLUSTER.into()],
+        "every STOP needs new fences"
+    );
     w.resume();
-    assert_eq!((w.state.status().stop.stopping, w.state.status().stop.released_by.as_str()), (false, "human:kim"));
+    assert_eq!(
+        (
+            w.state.status().stop.stopping,
+            w.state.status().stop.released_by.as_str()
+        ),
+        (false, "human:kim")
+    );
 }
 
 #[test]
@@ -127,12 +185,24 @@ fn rejects_consent_from_before_stop() {
     w.stop(false);
     let release = Command::Resume { stop_epoch: 1 };
     w.stop(false);
-    assert_eq!(rules(w.send(&human(), release)), [L::Stopped], "of a STOP that its sender never saw");
+    assert_eq!(
+        rules(w.send(&human(), release)),
+        [L::Stopped],
+        "of a STOP that its sender never saw"
+    );
     assert!(w.state.status().stop.set);
     assert_eq!(w.resume(), Reply::Done);
     let late = [
-        Command::SetPhase { agent: AgentKind::Sre, phase: Phase::Autonomous, stop_epoch: 1, why: String::new() },
-        Command::Undo { entry: observing.clone(), stop_epoch: 1 },
+        Command::SetPhase {
+            agent: AgentKind::Sre,
+            phase: Phase::Autonomous,
+            stop_epoch: 1,
+            why: String::new(),
+        },
+        Command::Undo {
+            entry: observing.clone(),
+            stop_epoch: 1,
+        },
         Command::Resume { stop_epoch: 3 },
     ];
     for command in late {
@@ -140,8 +210,17 @@ fn rejects_consent_from_before_stop() {
     }
     assert_eq!(w.undo(&observing), Reply::Done);
     w.set_phase(AgentKind::Sre, Phase::Autonomous);
-    let lower = Command::SetPhase { agent: AgentKind::Sre, phase: Phase::Observe, stop_epoch: 0, why: String::new() };
-    assert_eq!(w.send(&human(), lower), Reply::Done, "restrictive commands need no stop epoch");
+    let lower = Command::SetPhase {
+        agent: AgentKind::Sre,
+        phase: Phase::Observe,
+        stop_epoch: 0,
+        why: String::new(),
+    };
+    assert_eq!(
+        w.send(&human(), lower),
+        Reply::Done,
+        "restrictive commands need no stop epoch"
+    );
 }
 
 #[test]
@@ -153,13 +232,20 @@ fn a_late_resolve_by_undo_is_refused_too() {
     assert_eq!(w.at(&id), S::UndoFailed, "nobody claimed it");
     w.stop(false);
     w.resume();
-    assert_eq!(rules(w.resolve(&id, Resolution::Undo { stop_epoch: 0 })), [L::Stopped]);
+    assert_eq!(
+        rules(w.resolve(&id, Resolution::Undo { stop_epoch: 0 })),
+        [L::Stopped]
+    );
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
 }
 
 #[test]
 fn second_stop_can_forbid_but_not_allow_undos() {
-    for (first, second, kept) in [(false, true, false), (true, false, false), (true, true, true)] {
+    for (first, second, kept) in [
+        (false, true, false),
+        (true, false, false),
+        (true, true, true),
+    ] {
         let mut w = World::new();
         let id = w.done(limit(service("shop", 1)));
         w.stop(first);

@@ -11,7 +11,14 @@ use picket_core::phase::Phase;
 const WHY: &str = "the HorizontalPodAutoscaler catalog sets its replicas";
 
 fn withdraw(w: &mut World, who: &Principal, entry: &EntryId, actuator_epoch: u64) -> Reply {
-    w.send(who, Command::Withdraw { entry: entry.clone(), actuator_epoch, why: WHY.into() })
+    w.send(
+        who,
+        Command::Withdraw {
+            entry: entry.clone(),
+            actuator_epoch,
+            why: WHY.into(),
+        },
+    )
 }
 
 #[test]
@@ -19,10 +26,21 @@ fn actuator_withdraws_permit_with_reason() {
     let mut w = World::new();
     let id = w.permitted(limit(service("shop", 1)));
     let epoch = w.actuator;
-    assert_eq!(rules(withdraw(&mut w, &actuator(), &id, epoch + 1)), [L::NotAllowed], "an actuator of another epoch");
+    assert_eq!(
+        rules(withdraw(&mut w, &actuator(), &id, epoch + 1)),
+        [L::NotAllowed],
+        "an actuator of another epoch"
+    );
     assert_eq!(withdraw(&mut w, &actuator(), &id, epoch), Reply::Done);
     let entry = w.entry(&id);
-    assert_eq!((entry.state, entry.violations[0].rule, entry.why_not_done().as_deref()), (S::Cancelled, L::NotPossible, Some(WHY)));
+    assert_eq!(
+        (
+            entry.state,
+            entry.violations[0].rule,
+            entry.why_not_done().as_deref()
+        ),
+        (S::Cancelled, L::NotPossible, Some(WHY))
+    );
     assert!(w.leases().is_empty(), "its scope is free");
     assert!(w.try_claim(w.claim_of(&id)).is_err());
 }
@@ -32,11 +50,36 @@ fn agent_withdraws_approved_action() {
     let mut w = World::with(settings(), Phase::Assist);
     let id = w.propose(limit(service("shop", 1))).0;
     let (digest, stop_epoch) = (w.entry(&id).digest, w.stop_epoch());
-    assert_eq!(rules(withdraw(&mut w, &actuator(), &id, 0)), [L::NotAllowed], "it has no permit yet");
-    w.send(&human(), Command::Approve { entry: id.clone(), digest, stop_epoch });
-    assert_eq!(rules(withdraw(&mut w, &Principal::Agent(AgentKind::FinOps), &id, 0)), [L::NotAllowed]);
-    assert_eq!(withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &id, 0), Reply::Done);
-    assert_eq!((w.at(&id), w.entry(&id).violations[0].rule), (S::Cancelled, L::NotNeeded));
+    assert_eq!(
+        rules(withdraw(&mut w, &actuator(), &id, 0)),
+        [L::NotAllowed],
+        "it has no permit yet"
+    );
+    w.send(
+        &human(),
+        Command::Approve {
+            entry: id.clone(),
+            digest,
+            stop_epoch,
+        },
+    );
+    assert_eq!(
+        rules(withdraw(
+            &mut w,
+            &Principal::Agent(AgentKind::FinOps),
+            &id,
+            0
+        )),
+        [L::NotAllowed]
+    );
+    assert_eq!(
+        withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &id, 0),
+        Reply::Done
+    );
+    assert_eq!(
+        (w.at(&id), w.entry(&id).violations[0].rule),
+        (S::Cancelled, L::NotNeeded)
+    );
 }
 
 #[test]
@@ -45,8 +88,14 @@ fn cannot_withdraw_claimed_action() {
     let id = w.permitted(limit(service("shop", 1)));
     w.claim(&id);
     let epoch = w.actuator;
-    assert_eq!(rules(withdraw(&mut w, &actuator(), &id, epoch)), [L::NotAllowed]);
-    assert_eq!(rules(withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &id, 0)), [L::NotAllowed]);
+    assert_eq!(
+        rules(withdraw(&mut w, &actuator(), &id, epoch)),
+        [L::NotAllowed]
+    );
+    assert_eq!(
+        rules(withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &id, 0)),
+        [L::NotAllowed]
+    );
     assert_eq!(w.at(&id), S::Claimed);
 }
 
@@ -56,9 +105,21 @@ fn withdrawn_undo_pages_immediately() {
     let id = w.done(limit(service("shop", 1)));
     w.grade(&id, regressed());
     let (child, epoch) = (w.entry(&id).child.unwrap(), w.actuator);
-    assert_eq!(rules(withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &child, 0)), [L::NotAllowed], "an agent cannot withdraw an undo");
+    assert_eq!(
+        rules(withdraw(
+            &mut w,
+            &Principal::Agent(AgentKind::Sre),
+            &child,
+            0
+        )),
+        [L::NotAllowed],
+        "an agent cannot withdraw an undo"
+    );
     assert_eq!(withdraw(&mut w, &actuator(), &child, epoch), Reply::Done);
-    assert_eq!((w.at(&child), w.at(&id), w.entry(&id).paging), (S::Cancelled, S::UndoFailed, true));
+    assert_eq!(
+        (w.at(&child), w.at(&id), w.entry(&id).paging),
+        (S::Cancelled, S::UndoFailed, true)
+    );
 }
 
 #[test]
@@ -66,11 +127,24 @@ fn expiry_reason_names_missed_deadline() {
     let mut w = World::with(settings(), Phase::Assist);
     let id = w.propose(limit(service("shop", 1))).0;
     let (digest, stop_epoch) = (w.entry(&id).digest, w.stop_epoch());
-    w.send(&human(), Command::Approve { entry: id.clone(), digest, stop_epoch });
+    w.send(
+        &human(),
+        Command::Approve {
+            entry: id.clone(),
+            digest,
+            stop_epoch,
+        },
+    );
     w.after_ms(30_000);
-    assert_eq!(w.entry(&id).why_not_done().as_deref(), Some("its agent did not confirm in time that it is still needed"));
+    assert_eq!(
+        w.entry(&id).why_not_done().as_deref(),
+        Some("its agent did not confirm in time that it is still needed")
+    );
     w.read();
     let other = w.propose(limit(service("shop", 2))).0;
     w.after_ms(15 * 60_000);
-    assert_eq!(w.entry(&other).why_not_done().as_deref(), Some("nobody answered in time"));
+    assert_eq!(
+        w.entry(&other).why_not_done().as_deref(),
+        Some("nobody answered in time")
+    );
 }

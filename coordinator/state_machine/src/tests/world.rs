@@ -65,13 +65,22 @@ pub fn facts() -> ClusterFacts {
         kept_ready: Some(3),
         ..ServiceFacts::default()
     };
-    let services = ["shop", "pay"].into_iter().flat_map(|ns| (0..20).map(move |n| (service(ns, n), one(ns))));
-    ClusterFacts { cluster: CLUSTER.into(), services: services.collect(), ..ClusterFacts::default() }
+    let services = ["shop", "pay"]
+        .into_iter()
+        .flat_map(|ns| (0..20).map(move |n| (service(ns, n), one(ns))));
+    ClusterFacts {
+        cluster: CLUSTER.into(),
+        services: services.collect(),
+        ..ClusterFacts::default()
+    }
 }
 
 /// A proposal of the SRE agent: another memory limit. It can be undone.
 pub fn limit(service: ServiceId) -> Proposal {
-    let remediation = Remediation::SetMemoryLimit { container: service.name.clone(), limit_bytes: 1 << 30 };
+    let remediation = Remediation::SetMemoryLimit {
+        container: service.name.clone(),
+        limit_bytes: 1 << 30,
+    };
     Proposal {
         id: "p".into(),
         agent: AgentKind::Sre,
@@ -81,7 +90,10 @@ pub fn limit(service: ServiceId) -> Proposal {
         confidence: 0.95,
         services_degraded: 1,
         symptoms: vec![Symptom::OomKilled],
-        action: Action { service, remediation },
+        action: Action {
+            service,
+            remediation,
+        },
         evidence_echo: Timestamp(0),
         replay: false,
         monthly_saving_usd: None,
@@ -91,41 +103,87 @@ pub fn limit(service: ServiceId) -> Proposal {
 
 /// A proposal that cannot be undone.
 pub fn restart(service: ServiceId) -> Proposal {
-    let action = Action { service: service.clone(), remediation: Remediation::RolloutRestart };
-    Proposal { cause: Cause::StuckProcess, action, ..limit(service) }
+    let action = Action {
+        service: service.clone(),
+        remediation: Remediation::RolloutRestart,
+    };
+    Proposal {
+        cause: Cause::StuckProcess,
+        action,
+        ..limit(service)
+    }
 }
 
 /// A proposal of the SecOps agent.
 pub fn quarantine(service: ServiceId) -> Proposal {
-    let action = Action { service: service.clone(), remediation: Remediation::Quarantine };
-    Proposal { agent: AgentKind::SecOps, cause: Cause::SuspiciousWorkload, symptoms: vec![], action, ..limit(service) }
+    let action = Action {
+        service: service.clone(),
+        remediation: Remediation::Quarantine,
+    };
+    Proposal {
+        agent: AgentKind::SecOps,
+        cause: Cause::SuspiciousWorkload,
+        symptoms: vec![],
+        action,
+        ..limit(service)
+    }
 }
 
 /// A proposal of the FinOps agent.
 pub fn resize(service: ServiceId) -> Proposal {
-    let remediation = Remediation::SetResources { container: service.name.clone(), cpu_request_millicores: 100, memory_bytes: 1 << 28 };
-    let action = Action { service: service.clone(), remediation };
-    Proposal { agent: AgentKind::FinOps, cause: Cause::OverRequested, severity: Severity::Four, symptoms: vec![], action, ..limit(service) }
+    let remediation = Remediation::SetResources {
+        container: service.name.clone(),
+        cpu_request_millicores: 100,
+        memory_bytes: 1 << 28,
+    };
+    let action = Action {
+        service: service.clone(),
+        remediation,
+    };
+    Proposal {
+        agent: AgentKind::FinOps,
+        cause: Cause::OverRequested,
+        severity: Severity::Four,
+        symptoms: vec![],
+        action,
+        ..limit(service)
+    }
 }
 
 pub fn applied() -> Report {
-    Report::Applied { receipt: Receipt { resource_version_after: "2".into(), ..Receipt::default() } }
+    Report::Applied {
+        receipt: Receipt {
+            resource_version_after: "2".into(),
+            ..Receipt::default()
+        },
+    }
 }
 
 pub fn cannot_tell(fenced: bool) -> Report {
-    Report::CannotTell { why: "lost".into(), landed: None, fenced }
+    Report::CannotTell {
+        why: "lost".into(),
+        landed: None,
+        fenced,
+    }
 }
 
 pub fn regressed() -> Outcome {
-    Outcome::Regressed { why: "worse".into() }
+    Outcome::Regressed {
+        why: "worse".into(),
+    }
 }
 
 pub fn recovered() -> Outcome {
-    Outcome::Recovered { why: "as before".into() }
+    Outcome::Recovered {
+        why: "as before".into(),
+    }
 }
 
 pub fn settings() -> Settings {
-    Settings { demonstration: true, ..Settings::default() }
+    Settings {
+        demonstration: true,
+        ..Settings::default()
+    }
 }
 
 impl World {
@@ -136,8 +194,27 @@ impl World {
     pub fn with(settings: Settings, phase: Phase) -> Self {
         let (state, twin) = (State::new(settings.clone()), State::new(settings));
         let now = Timestamp(1_000_000);
-        let mut world = Self { state, now, observer: 0, actuator: 0, facts: facts(), term: 0, skew_ms: 0, twin, said: 0, log: Vec::new() };
-        assert_eq!(world.send(&Principal::Node(1), Command::RaiseRules { level: RuleLevel::NEWEST.0 }), Reply::Done);
+        let mut world = Self {
+            state,
+            now,
+            observer: 0,
+            actuator: 0,
+            facts: facts(),
+            term: 0,
+            skew_ms: 0,
+            twin,
+            said: 0,
+            log: Vec::new(),
+        };
+        assert_eq!(
+            world.send(
+                &Principal::Node(1),
+                Command::RaiseRules {
+                    level: RuleLevel::NEWEST.0
+                }
+            ),
+            Reply::Done
+        );
         world.observer = world.register(&observer());
         world.actuator = world.register(&actuator());
         for agent in AgentKind::ALL {
@@ -161,12 +238,24 @@ impl World {
     pub fn send_for_response(&mut self, who: &Principal, command: Command) -> Response {
         self.said += 1;
         let request_id = format!("r{}", self.said).into();
-        self.send_as(who, Request { request_id, command })
+        self.send_as(
+            who,
+            Request {
+                request_id,
+                command,
+            },
+        )
     }
 
     pub fn send_as(&mut self, who: &Principal, request: Request) -> Response {
-        let proposer = (self.term > 0).then_some(Proposer { node: 1, term: self.term });
-        let said = Attributed { proposer, ..Attributed::new(who.clone(), request) };
+        let proposer = (self.term > 0).then_some(Proposer {
+            node: 1,
+            term: self.term,
+        });
+        let said = Attributed {
+            proposer,
+            ..Attributed::new(who.clone(), request)
+        };
         let (at, before) = (self.now.plus_ms(self.skew_ms), self.state.revision());
         self.log.push((said.clone(), at));
         let response = apply(&mut self.state, &said, at);
@@ -174,7 +263,11 @@ impl World {
         let other = apply(&mut self.twin, &said, at);
         assert_eq!(response, other, "two replicas answer {said:?} differently");
         let read = self.state.status().revision;
-        assert_eq!(read, before + response.changed.len() as u64, "a read does not show what {said:?} did");
+        assert_eq!(
+            read,
+            before + response.changed.len() as u64,
+            "a read does not show what {said:?} did"
+        );
         response
     }
 
@@ -202,7 +295,10 @@ impl World {
     }
 
     pub fn stop(&mut self, keep_undos: bool) {
-        assert_eq!(self.send(&human(), Command::Stop { keep_undos }), Reply::Done);
+        assert_eq!(
+            self.send(&human(), Command::Stop { keep_undos }),
+            Reply::Done
+        );
     }
 
     pub fn resume(&mut self) -> Reply {
@@ -212,17 +308,37 @@ impl World {
 
     pub fn set_phase(&mut self, agent: AgentKind, phase: Phase) -> Reply {
         let stop_epoch = self.stop_epoch();
-        self.send(&human(), Command::SetPhase { agent, phase, stop_epoch, why: "test".into() })
+        self.send(
+            &human(),
+            Command::SetPhase {
+                agent,
+                phase,
+                stop_epoch,
+                why: "test".into(),
+            },
+        )
     }
 
     /// Undoes an action at a person's request.
     pub fn undo(&mut self, entry: &EntryId) -> Reply {
         let stop_epoch = self.stop_epoch();
-        self.send(&human(), Command::Undo { entry: entry.clone(), stop_epoch })
+        self.send(
+            &human(),
+            Command::Undo {
+                entry: entry.clone(),
+                stop_epoch,
+            },
+        )
     }
 
     pub fn resolve(&mut self, entry: &EntryId, resolution: Resolution) -> Reply {
-        self.send(&human(), Command::Resolve { entry: entry.clone(), resolution })
+        self.send(
+            &human(),
+            Command::Resolve {
+                entry: entry.clone(),
+                resolution,
+            },
+        )
     }
 
     /// Undoes an action whose result is unknown, at a person's request.
@@ -243,15 +359,27 @@ impl World {
         self.facts.observer_epoch = self.observer;
         self.facts.echo = self.state.now();
         let facts = Box::new(self.facts.clone());
-        assert_eq!(self.send(&observer(), Command::PostFacts { facts }), Reply::Done);
+        assert_eq!(
+            self.send(&observer(), Command::PostFacts { facts }),
+            Reply::Done
+        );
     }
 
     /// Proposes with a new id and current evidence.
     pub fn propose(&mut self, proposal: Proposal) -> (EntryId, Ruling) {
         self.said += 1;
-        let proposal = Proposal { id: format!("p{}", self.said).into(), evidence_echo: self.state.now(), ..proposal };
+        let proposal = Proposal {
+            id: format!("p{}", self.said).into(),
+            evidence_echo: self.state.now(),
+            ..proposal
+        };
         let who = Principal::Agent(proposal.agent);
-        match self.send(&who, Command::Propose { proposal: Box::new(proposal) }) {
+        match self.send(
+            &who,
+            Command::Propose {
+                proposal: Box::new(proposal),
+            },
+        ) {
             Reply::Decided { entry, ruling } => (entry, ruling),
             other => panic!("{other:?}"),
         }
@@ -302,12 +430,26 @@ impl World {
 
     pub fn report(&mut self, id: &EntryId, report: Report) -> Reply {
         let actuator_epoch = self.actuator;
-        self.send(&actuator(), Command::Report { entry: id.clone(), actuator_epoch, report })
+        self.send(
+            &actuator(),
+            Command::Report {
+                entry: id.clone(),
+                actuator_epoch,
+                report,
+            },
+        )
     }
 
     pub fn grade(&mut self, id: &EntryId, outcome: Outcome) -> Reply {
         let observer_epoch = self.observer;
-        self.send(&observer(), Command::Grade { entry: id.clone(), observer_epoch, outcome })
+        self.send(
+            &observer(),
+            Command::Grade {
+                entry: id.clone(),
+                observer_epoch,
+                outcome,
+            },
+        )
     }
 
     /// Returns a claim as the actuator's journal records it.
@@ -333,7 +475,12 @@ impl World {
     }
 
     pub fn leases(&self) -> Vec<(String, String)> {
-        self.state.status().leases.into_iter().map(|l| (l.scope.to_string(), l.holder)).collect()
+        self.state
+            .status()
+            .leases
+            .into_iter()
+            .map(|l| (l.scope.to_string(), l.holder))
+            .collect()
     }
 }
 

@@ -64,7 +64,10 @@ struct Group {
 
 impl Group {
     fn new(settings: Settings) -> Self {
-        Self { state: State::new(settings), answers: Vec::new() }
+        Self {
+            state: State::new(settings),
+            answers: Vec::new(),
+        }
     }
 
     fn apply(&mut self, said: &Attributed, at: Timestamp) {
@@ -73,7 +76,10 @@ impl Group {
     }
 
     fn digests(&self) -> Line {
-        Line::Digests { answers: Digest::of(&self.answers), state: Digest::of(&serde_json::to_vec(&self.state).unwrap()) }
+        Line::Digests {
+            answers: Digest::of(&self.answers),
+            state: Digest::of(&serde_json::to_vec(&self.state).unwrap()),
+        }
     }
 }
 
@@ -81,9 +87,23 @@ impl Group {
 fn send_remaining_commands(world: &mut World) {
     let proposal = limit(service("shop", 7));
     let question = rule_question(&world.state, &proposal);
-    let answer = RuleAnswer { policy_version: 0, allowed: true, by: vec!["repairs".into()], errors: vec![] };
-    let ruled = Ruled { question, policy_version: 0, answer: Some(answer) };
-    let evidence = ForeignEvidence { agrees: true, what: "rolled it back".into(), by: "kubectl-rollout".into(), at: Timestamp(0) };
+    let answer = RuleAnswer {
+        policy_version: 0,
+        allowed: true,
+        by: vec!["repairs".into()],
+        errors: vec![],
+    };
+    let ruled = Ruled {
+        question,
+        policy_version: 0,
+        answer: Some(answer),
+    };
+    let evidence = ForeignEvidence {
+        agrees: true,
+        what: "rolled it back".into(),
+        by: "kubectl-rollout".into(),
+        at: Timestamp(0),
+    };
     let adjudication = Adjudication {
         incident: "inc-s7".into(),
         agent: AgentKind::Sre,
@@ -94,22 +114,87 @@ fn send_remaining_commands(world: &mut World) {
         by: String::new(),
         at: Timestamp(0),
     };
-    let entry = world.state.entries(0).first().map_or_else(|| "act-1".into(), |entry| entry.id.clone());
-    let claimed = world.state.entries(0).into_iter().find(|entry| entry.claim.is_some()).map(|entry| entry.id.clone());
-    let acts = claimed.iter().map(|entry| world.journaled(entry, Some(applied()))).collect();
+    let entry = world
+        .state
+        .entries(0)
+        .first()
+        .map_or_else(|| "act-1".into(), |entry| entry.id.clone());
+    let claimed = world
+        .state
+        .entries(0)
+        .into_iter()
+        .find(|entry| entry.claim.is_some())
+        .map(|entry| entry.id.clone());
+    let acts = claimed
+        .iter()
+        .map(|entry| world.journaled(entry, Some(applied())))
+        .collect();
     let (observer_epoch, actuator_epoch) = (world.observer, world.actuator);
     let agent = Principal::Agent(AgentKind::Sre);
     for (who, command) in [
-        (&agent, Command::ProposeRuled { proposal: Box::new(proposal), ruled: Box::new(ruled) }),
-        (&agent, Command::Withdraw { entry: entry.clone(), actuator_epoch: 0, why: "its incident is over".into() }),
-        (&observer(), Command::ForeignEvidence { entry, observer_epoch, evidence: Box::new(evidence) }),
+        (
+            &agent,
+            Command::ProposeRuled {
+                proposal: Box::new(proposal),
+                ruled: Box::new(ruled),
+            },
+        ),
+        (
+            &agent,
+            Command::Withdraw {
+                entry: entry.clone(),
+                actuator_epoch: 0,
+                why: "its incident is over".into(),
+            },
+        ),
+        (
+            &observer(),
+            Command::ForeignEvidence {
+                entry,
+                observer_epoch,
+                evidence: Box::new(evidence),
+            },
+        ),
         (&human(), Command::Adjudicate { adjudication }),
-        (&human(), Command::RestartEvidence { agent: AgentKind::Sre, why: "another model".into() }),
+        (
+            &human(),
+            Command::RestartEvidence {
+                agent: AgentKind::Sre,
+                why: "another model".into(),
+            },
+        ),
         (&human(), Command::BackupTaken { revision: 3 }),
-        (&actuator(), Command::UploadJournal { actuator_epoch, acts, last: true }),
-        (&human(), Command::WaiveJournal { cluster: CLUSTER.into(), why: "lost".into() }),
-        (&human(), Command::ChangeMembers { change: MemberChange::Add { id: 9, address: "n9:7000".into() } }),
-        (&human(), Command::RetireCluster { cluster: "west".into(), why: "gone".into() }),
+        (
+            &actuator(),
+            Command::UploadJournal {
+                actuator_epoch,
+                acts,
+                last: true,
+            },
+        ),
+        (
+            &human(),
+            Command::WaiveJournal {
+                cluster: CLUSTER.into(),
+                why: "lost".into(),
+            },
+        ),
+        (
+            &human(),
+            Command::ChangeMembers {
+                change: MemberChange::Add {
+                    id: 9,
+                    address: "n9:7000".into(),
+                },
+            },
+        ),
+        (
+            &human(),
+            Command::RetireCluster {
+                cluster: "west".into(),
+                why: "gone".into(),
+            },
+        ),
     ] {
         world.send(who, command);
     }
@@ -118,8 +203,17 @@ fn send_remaining_commands(world: &mut World) {
 /// Plays one random run.
 fn run(seed: u8) -> World {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
-    let mut runner = TestRunner::new_with_rng(Config { failure_persistence: None, ..Config::default() }, rng);
-    let acts = prop::collection::vec(act(), MOVES).new_tree(&mut runner).unwrap().current();
+    let mut runner = TestRunner::new_with_rng(
+        Config {
+            failure_persistence: None,
+            ..Config::default()
+        },
+        rng,
+    );
+    let acts = prop::collection::vec(act(), MOVES)
+        .new_tree(&mut runner)
+        .unwrap()
+        .current();
     let mut watched = CheckedWorld::new(World::with(settings(), Phase::Autonomous));
     for act in with_pauses(acts) {
         // A restore starts with a state that no log contains.
@@ -149,7 +243,10 @@ fn record() {
             group.apply(said, *at);
             put(&Line::Said(Box::new(said.clone()), *at));
         }
-        assert_eq!(group.state, world.state, "seed {seed}: its log is not all that happened");
+        assert_eq!(
+            group.state, world.state,
+            "seed {seed}: its log is not all that happened"
+        );
         put(&group.digests());
         level = group.state.rule_level();
         if seed == RUNS - 1 {
@@ -164,12 +261,17 @@ fn record() {
 
 /// Returns the name of a command as the log contains it.
 fn name(request: &Request) -> String {
-    serde_json::to_value(request).unwrap()["command"]["command"].as_str().unwrap().to_owned()
+    serde_json::to_value(request).unwrap()["command"]["command"]
+        .as_str()
+        .unwrap()
+        .to_owned()
 }
 
 fn replay(path: &Path) -> (RuleLevel, BTreeSet<String>) {
     let mut text = String::new();
-    GzDecoder::new(std::fs::File::open(path).unwrap()).read_to_string(&mut text).unwrap();
+    GzDecoder::new(std::fs::File::open(path).unwrap())
+        .read_to_string(&mut text)
+        .unwrap();
     let mut commands = BTreeSet::new();
     let mut group = Group::new(settings());
     for (number, written) in (1..).zip(text.lines()) {
@@ -187,7 +289,11 @@ fn replay(path: &Path) -> (RuleLevel, BTreeSet<String>) {
                 commands.insert(name(&said.request));
             }
             is @ Line::Digests { .. } => {
-                assert_eq!(serde_json::to_string(&group.digests()).unwrap(), serde_json::to_string(&is).unwrap(), "{place}")
+                assert_eq!(
+                    serde_json::to_string(&group.digests()).unwrap(),
+                    serde_json::to_string(&is).unwrap(),
+                    "{place}"
+                )
             }
             Line::Snapshot(state) => assert_eq!(*state, group.state, "{place}"),
         }
@@ -198,7 +304,11 @@ fn replay(path: &Path) -> (RuleLevel, BTreeSet<String>) {
 #[test]
 fn every_released_level_is_decided_as_it_was() {
     // The number of different commands that existed at each level.
-    for (level, commands) in [(RuleLevel::FIRST, 33), (RuleLevel::SECOND, 34), (RuleLevel::THIRD, 35)] {
+    for (level, commands) in [
+        (RuleLevel::FIRST, 33),
+        (RuleLevel::SECOND, 34),
+        (RuleLevel::THIRD, 35),
+    ] {
         let path = folder().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay(&path);
         assert_eq!((reached, said.len()), (level, commands), "{said:?}");

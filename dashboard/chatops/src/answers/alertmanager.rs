@@ -37,16 +37,27 @@ impl Alertmanager {
     /// # Errors
     /// `Refused` if the address is invalid or the file contains no token.
     pub fn new(http: Http, settings: &SilenceSettings) -> PortResult<Self> {
-        let refused = |key: &str, why: String| PortError::refused(format!("chatops.answers.silences.{key}"), why);
+        let refused = |key: &str, why: String| {
+            PortError::refused(format!("chatops.answers.silences.{key}"), why)
+        };
         let has_token = !settings.token_file.is_empty();
         let url = server_url(&settings.url, has_token).map_err(|why| refused("url", why))?;
-        let token =
-            has_token.then(|| TokenFile::open(&settings.token_file)).transpose().map_err(|e| refused("token_file", e.to_string()))?;
-        Ok(Self { http, url, token, minutes: settings.minutes })
+        let token = has_token
+            .then(|| TokenFile::open(&settings.token_file))
+            .transpose()
+            .map_err(|e| refused("token_file", e.to_string()))?;
+        Ok(Self {
+            http,
+            url,
+            token,
+            minutes: settings.minutes,
+        })
     }
 
     fn token(&self) -> Option<Secret> {
-        self.token.as_ref().map(|file| Secret::new(&*file.current()))
+        self.token
+            .as_ref()
+            .map(|file| Secret::new(&*file.current()))
     }
 
     /// Returns the labels of all firing alerts with this name that are not silenced.
@@ -54,14 +65,28 @@ impl Alertmanager {
     /// # Errors
     /// Same as [`Http::get`].
     pub async fn firing(&self, name: &str) -> PortResult<Vec<Labels>> {
-        let name = name.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-        let query = [("active", "true"), ("silenced", "false"), ("inhibited", "false"), ("filter", &*format!("alertname=\"{name}\""))];
+        let name = name
+            .replace('\\', "\\\\")
+            .replace('"', "\\\"")
+            .replace('\n', "\\n");
+        let query = [
+            ("active", "true"),
+            ("silenced", "false"),
+            ("inhibited", "false"),
+            ("filter", &*format!("alertname=\"{name}\"")),
+        ];
         let url = endpoint_url(&self.url, &["api", "v2", "alerts"], &query);
-        let reply: Reply = self.http.get(SERVICE_NAME, &url, self.token().as_ref(), |reply| reply.by_status(SERVICE_NAME)).await?;
-        let alerts: Vec<FiringAlert> = serde_json::from_slice(&reply.body).map_err(|_| PortError::Unavailable {
-            what: SERVICE_NAME.to_owned(),
-            why: "the response is not a list of alerts".to_owned(),
-        })?;
+        let reply: Reply = self
+            .http
+            .get(SERVICE_NAME, &url, self.token().as_ref(), |reply| {
+                reply.by_status(SERVICE_NAME)
+            })
+            .await?;
+        let alerts: Vec<FiringAlert> =
+            serde_json::from_slice(&reply.body).map_err(|_| PortError::Unavailable {
+                what: SERVICE_NAME.to_owned(),
+                why: "the response is not a list of alerts".to_owned(),
+            })?;
         Ok(alerts.into_iter().map(|alert| alert.labels).collect())
     }
 
@@ -69,13 +94,31 @@ impl Alertmanager {
     ///
     /// # Errors
     /// Same as [`Http::post`].
-    pub async fn silence(&self, labels: &Labels, now: Timestamp, by: &str, comment: &str) -> PortResult<()> {
-        let matchers: Vec<Value> = labels.iter().map(|(name, value)| json!({ "name": name, "value": value, "isRegex": false })).collect();
+    pub async fn silence(
+        &self,
+        labels: &Labels,
+        now: Timestamp,
+        by: &str,
+        comment: &str,
+    ) -> PortResult<()> {
+        let matchers: Vec<Value> = labels
+            .iter()
+            .map(|(name, value)| json!({ "name": name, "value": value, "isRegex": false }))
+            .collect();
         let until = now.plus_ms(i64::from(self.minutes) * 60_000);
         let silence = json!({
             "matchers": matchers, "startsAt": now.to_rfc3339(), "endsAt": until.to_rfc3339(), "createdBy": by, "comment": comment,
         });
         let url = endpoint_url(&self.url, &["api", "v2", "silences"], &[]);
-        self.http.post(SERVICE_NAME, &url, self.token().as_ref(), &silence, |reply| reply.by_status(SERVICE_NAME)).await.map(drop)
+        self.http
+            .post(
+                SERVICE_NAME,
+                &url,
+                self.token().as_ref(),
+                &silence,
+                |reply| reply.by_status(SERVICE_NAME),
+            )
+            .await
+            .map(drop)
     }
 }

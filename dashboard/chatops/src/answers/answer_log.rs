@@ -1,4 +1,5 @@
-//! Records the answers that were sent in a small file, so that they are not repeated after a restart.
+//! Records the answers that were sent in a small file, so that they are not repeated after a
+//! restart.
 
 use crate::bridge::sent_log::replace;
 use picket_core::ports::{PortError, PortResult};
@@ -6,9 +7,11 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// Maximum number of recorded answers. The oldest are removed first, because their incidents ended long ago.
+/// Maximum number of recorded answers. The oldest are removed first, because their incidents ended
+/// long ago.
 const ANSWERS_MAX: usize = 4096;
-/// Maximum number of answers of one kind to one incident. It limits the messages if the diagnosis keeps changing.
+/// Maximum number of answers of one kind to one incident. It limits the messages if the diagnosis
+/// keeps changing.
 const PER_INCIDENT_MAX: usize = 3;
 
 /// The record of sent answers.
@@ -28,15 +31,24 @@ impl AnswerLog {
     /// `Unavailable` if the file cannot be read, `Damaged` if its content is invalid.
     pub fn open(path: PathBuf) -> PortResult<Self> {
         let answers = read(&path)?;
-        Ok(Self { path, answers: Mutex::new(answers) })
+        Ok(Self {
+            path,
+            answers: Mutex::new(answers),
+        })
     }
 
-    /// Returns true if this verdict was already sent, or if the incident has received the maximum number of answers.
+    /// Returns true if this verdict was already sent, or if the incident has received the maximum
+    /// number of answers.
     #[must_use]
     pub fn should_skip(&self, to: &str, incident: &str, verdict: &str) -> bool {
         let answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut same = answers.iter().filter(|(a, b, _)| a == to && b == incident).peekable();
-        same.peek().is_some() && (same.clone().any(|(_, _, known)| known == verdict) || same.count() >= PER_INCIDENT_MAX)
+        let mut same = answers
+            .iter()
+            .filter(|(a, b, _)| a == to && b == incident)
+            .peekable();
+        same.peek().is_some()
+            && (same.clone().any(|(_, _, known)| known == verdict)
+                || same.count() >= PER_INCIDENT_MAX)
     }
 
     /// Records an answer. If the file cannot be written, the record remains in memory.
@@ -61,12 +73,18 @@ pub(super) fn read<T: serde::de::DeserializeOwned + Default>(path: &Path) -> Por
             why: format!("{e}; move it away to continue (alerts will be answered again)"),
         }),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(T::default()),
-        Err(error) => Err(PortError::Unavailable { what: path.display().to_string(), why: error.to_string() }),
+        Err(error) => Err(PortError::Unavailable {
+            what: path.display().to_string(),
+            why: error.to_string(),
+        }),
     }
 }
 
 pub(super) fn write<T: serde::Serialize>(path: &Path, value: &T) -> PortResult<()> {
-    let failed = |why: String| PortError::Unavailable { what: path.display().to_string(), why };
+    let failed = |why: String| PortError::Unavailable {
+        what: path.display().to_string(),
+        why,
+    };
     let bytes = serde_json::to_vec(value).map_err(|e| failed(e.to_string()))?;
     replace(path, &bytes).map_err(|e| failed(e.to_string()))
 }
@@ -94,6 +112,9 @@ mod tests {
         }
         assert!(answer_log.should_skip("grafana", "i1", "d"));
         std::fs::write(&path, "{").unwrap();
-        assert!(matches!(AnswerLog::open(path), Err(PortError::Damaged { .. })));
+        assert!(matches!(
+            AnswerLog::open(path),
+            Err(PortError::Damaged { .. })
+        ));
     }
 }

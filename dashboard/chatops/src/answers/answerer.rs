@@ -1,5 +1,5 @@
-//! Follows the incidents on the bus and sends one kind of answer. Each kind has its own follower, so that an unavailable server does
-//! not delay the others.
+//! Follows the incidents on the bus and sends one kind of answer. Each kind has its own follower,
+//! so that an unavailable server does not delay the others.
 
 use super::answer_log::AnswerLog;
 use super::finding::Finding;
@@ -17,7 +17,8 @@ pub trait Answer: Send + Sync + 'static {
     /// The name of the receiver in metrics and in the record of answers.
     const TO: &'static str;
 
-    /// Sends the answer. `NotFound` MUST mean that a retry may succeed soon, because the alert may not have arrived yet.
+    /// Sends the answer. `NotFound` MUST mean that a retry may succeed soon, because the alert may
+    /// not have arrived yet.
     fn answer(&self, finding: &Finding) -> impl Future<Output = PortResult<()>> + Send;
 }
 
@@ -26,7 +27,8 @@ pub trait Answer: Send + Sync + 'static {
 pub struct Pace {
     /// Time between two reads of the incidents.
     pub poll_interval: Duration,
-    /// How long a diagnosis must stay unchanged before it is sent. The first diagnosis is often replaced by a better one.
+    /// How long a diagnosis must stay unchanged before it is sent. The first diagnosis is often
+    /// replaced by a better one.
     pub settle: Duration,
     /// Delays after failures. After the last attempt, the answer is dropped.
     pub failures: RetryLimits,
@@ -35,14 +37,23 @@ pub struct Pace {
 impl Default for Pace {
     fn default() -> Self {
         // About twenty minutes in total.
-        let failures = RetryLimits { base_ms: 2000, cap_ms: 60_000, attempts: 25 };
-        Self { poll_interval: Duration::from_secs(2), settle: Duration::from_secs(10), failures }
+        let failures = RetryLimits {
+            base_ms: 2000,
+            cap_ms: 60_000,
+            attempts: 25,
+        };
+        Self {
+            poll_interval: Duration::from_secs(2),
+            settle: Duration::from_secs(10),
+            failures,
+        }
     }
 }
 
 /// Deadline of a call to the bus.
 const BUS_DEADLINE: Duration = Duration::from_secs(10);
-/// Maximum number of waiting findings. If there are more, those of the newest incidents are dropped.
+/// Maximum number of waiting findings. If there are more, those of the newest incidents are
+/// dropped.
 const WAITING_MAX: usize = 500;
 
 struct PendingAnswer {
@@ -64,7 +75,14 @@ pub struct Answerer<B, A> {
 impl<B: Bus, A: Answer> Answerer<B, A> {
     #[must_use]
     pub const fn new(bus: B, answer: A, answer_log: Arc<AnswerLog>, pace: Pace) -> Self {
-        Self { bus, answer, answer_log, pace, revision: 0, waiting: BTreeMap::new() }
+        Self {
+            bus,
+            answer,
+            answer_log,
+            pace,
+            revision: 0,
+            waiting: BTreeMap::new(),
+        }
     }
 
     /// Runs until it is dropped.
@@ -81,37 +99,70 @@ impl<B: Bus, A: Answer> Answerer<B, A> {
     }
 
     async fn poll(&mut self) -> PortResult<()> {
-        let news = tokio::time::timeout(BUS_DEADLINE, self.bus.latest(IncidentRecord::TOPIC_PREFIX, self.revision)).await;
-        for value in news.unwrap_or_else(|_| Err(PortError::Timeout { what: "the bus".to_owned() }))? {
+        let news = tokio::time::timeout(
+            BUS_DEADLINE,
+            self.bus.latest(IncidentRecord::TOPIC_PREFIX, self.revision),
+        )
+        .await;
+        for value in news.unwrap_or_else(|_| {
+            Err(PortError::Timeout {
+                what: "the bus".to_owned(),
+            })
+        })? {
             self.revision = self.revision.max(value.revision);
-            let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else { continue };
+            let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
+                continue;
+            };
             self.schedule(record.incident.id.clone(), Finding::of(&record));
         }
         Ok(())
     }
 
     fn schedule(&mut self, id: IncidentId, finding: Option<Finding>) {
-        let new = finding.filter(|finding| !self.answer_log.should_skip(A::TO, id.as_str(), &finding.verdict));
+        let new = finding.filter(|finding| {
+            !self
+                .answer_log
+                .should_skip(A::TO, id.as_str(), &finding.verdict)
+        });
         let Some(finding) = new else {
             self.waiting.remove(&id);
             return;
         };
         let is_full = self.waiting.len() >= WAITING_MAX;
         match self.waiting.get_mut(&id) {
-            Some(waiting) if waiting.finding.verdict == finding.verdict => waiting.finding = finding,
+            Some(waiting) if waiting.finding.verdict == finding.verdict => {
+                waiting.finding = finding
+            }
             None if is_full => {}
-            _ => drop(self.waiting.insert(id, PendingAnswer { finding, due: Instant::now() + self.pace.settle, tried: 0 })),
+            _ => drop(self.waiting.insert(
+                id,
+                PendingAnswer {
+                    finding,
+                    due: Instant::now() + self.pace.settle,
+                    tried: 0,
+                },
+            )),
         }
     }
 
     async fn answer_due(&mut self) {
         let now = Instant::now();
-        let due: Vec<IncidentId> = self.waiting.iter().filter(|(_, waiting)| waiting.due <= now).map(|(id, _)| id.clone()).collect();
+        let due: Vec<IncidentId> = self
+            .waiting
+            .iter()
+            .filter(|(_, waiting)| waiting.due <= now)
+            .map(|(id, _)| id.clone())
+            .collect();
         for id in due {
-            let Some(waiting) = self.waiting.get_mut(&id) else { continue };
+            let Some(waiting) = self.waiting.get_mut(&id) else {
+                continue;
+            };
             let answered = self.answer.answer(&waiting.finding).await;
             waiting.tried += 1;
-            let pause_ms = self.pace.failures.wait_ms(waiting.tried, None, rand::random());
+            let pause_ms = self
+                .pace
+                .failures
+                .wait_ms(waiting.tried, None, rand::random());
             let result = match (&answered, pause_ms) {
                 (Ok(()), _) => "sent",
                 (Err(_), Some(pause_ms)) => {
@@ -120,17 +171,26 @@ impl<B: Bus, A: Answer> Answerer<B, A> {
                 }
                 (Err(_), None) => "given_up",
             };
-            metrics::counter!("picket_chatops_answers_total", "to" => A::TO, "result" => result).increment(1);
+            metrics::counter!("picket_chatops_answers_total", "to" => A::TO, "result" => result)
+                .increment(1);
             if (answered.is_ok() || pause_ms.is_none())
                 && let Some(done) = self.waiting.remove(&id)
-                && let Err(error) = self.answer_log.record(A::TO, id.as_str(), &done.finding.verdict)
+                && let Err(error) =
+                    self.answer_log
+                        .record(A::TO, id.as_str(), &done.finding.verdict)
             {
                 tracing::error!(%error, "cannot record a sent answer; a restart will send it again");
             }
             if let Err(error) = &answered {
                 tracing::warn!(%error, incident = %id, to = A::TO, result, "alerts could not be answered");
-                if matches!(error, PortError::Unavailable { .. } | PortError::Timeout { .. } | PortError::Full { .. }) {
-                    // The server is unavailable, so the remaining answers would fail too. The next step retries them.
+                if matches!(
+                    error,
+                    PortError::Unavailable { .. }
+                        | PortError::Timeout { .. }
+                        | PortError::Full { .. }
+                ) {
+                    // The server is unavailable, so the remaining answers would fail too. The next
+                    // step retries them.
                     break;
                 }
             }

@@ -21,29 +21,46 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// Returns the finding for an incident. Returns `None` if the incident has no alert or is over, or if Picket has neither found a
-    /// cause nor handed the incident to a person.
+    /// Returns the finding for an incident. Returns `None` if the incident has no alert or is over,
+    /// or if Picket has neither found a cause nor handed the incident to a person.
     #[must_use]
     pub fn of(record: &IncidentRecord) -> Option<Self> {
         let (incident, diagnosis) = (&record.incident, record.diagnosis.as_ref()?);
-        let has_alert = incident.anomalies.iter().any(|anomaly| anomaly.alert_level().is_some());
+        let has_alert = incident
+            .anomalies
+            .iter()
+            .any(|anomaly| anomaly.alert_level().is_some());
         if incident.status != IncidentStatus::Open || !has_alert {
             return None;
         }
         let verdict = match &diagnosis.verdict {
             Verdict::Cause { cause, service, .. } => format!("{cause}|{service}"),
-            Verdict::Abstained { why: Abstention::AwaitingOpinion } => return None,
+            Verdict::Abstained {
+                why: Abstention::AwaitingOpinion,
+            } => return None,
             Verdict::Abstained { .. } => record.needs_person_since.map(|_| "none".to_owned())?,
         };
-        Some(Self { incident: incident.clone(), verdict, sentence: clean(&diagnosis.sentence, SENTENCE_CHARS_MAX) })
+        Some(Self {
+            incident: incident.clone(),
+            verdict,
+            sentence: clean(&diagnosis.sentence, SENTENCE_CHARS_MAX),
+        })
     }
 
     /// Returns the names of the incident's alerts, the oldest first.
     #[must_use]
     pub fn alert_names(&self) -> Vec<&str> {
         let mut names = Vec::new();
-        for anomaly in self.incident.anomalies.iter().filter(|anomaly| anomaly.alert_level().is_some()) {
-            let name = anomaly.series.split_once(": ").map_or(anomaly.series.as_str(), |(name, _)| name);
+        for anomaly in self
+            .incident
+            .anomalies
+            .iter()
+            .filter(|anomaly| anomaly.alert_level().is_some())
+        {
+            let name = anomaly
+                .series
+                .split_once(": ")
+                .map_or(anomaly.series.as_str(), |(name, _)| name);
             if !name.is_empty() && !names.contains(&name) && names.len() < NAMES_MAX {
                 names.push(name);
             }
@@ -66,7 +83,10 @@ impl Finding {
             body: self.sentence.clone(),
             facts: Vec::new(),
             until: None,
-            footer: clean(&format!("{}, incident {}", self.incident.severity, self.incident.id), 200),
+            footer: clean(
+                &format!("{}, incident {}", self.incident.severity, self.incident.id),
+                200,
+            ),
         }
     }
 }

@@ -31,9 +31,12 @@ impl GrafanaAnnotations {
     /// # Errors
     /// `Refused` if the address is invalid or the file contains no token.
     pub fn new(http: Http, settings: &GrafanaSettings) -> PortResult<Self> {
-        let refused = |key: &str, why: String| PortError::refused(format!("chatops.answers.grafana.{key}"), why);
+        let refused = |key: &str, why: String| {
+            PortError::refused(format!("chatops.answers.grafana.{key}"), why)
+        };
         let url = server_url(&settings.url, true).map_err(|why| refused("url", why))?;
-        let token = TokenFile::open(&settings.token_file).map_err(|e| refused("token_file", e.to_string()))?;
+        let token = TokenFile::open(&settings.token_file)
+            .map_err(|e| refused("token_file", e.to_string()))?;
         Ok(Self { http, url, token })
     }
 }
@@ -44,27 +47,54 @@ impl Answer for GrafanaAnnotations {
     async fn answer(&self, finding: &Finding) -> PortResult<()> {
         let token = Secret::new(&*self.token.current());
         let incident = &finding.incident;
-        // Search for the annotation first: an earlier attempt may have succeeded although its response was lost.
-        let tag = format!("picket-{}", &Digest::of(format!("{}|{}", incident.id, finding.verdict).as_bytes()).0[..TAG_DIGITS]);
-        let found = endpoint_url(&self.url, &["api", "annotations"], &[("tags", &tag), ("limit", "1")]);
-        let found = self.http.get(SERVICE_NAME, &found, Some(&token), |reply| reply.by_status(SERVICE_NAME)).await?;
+        // Search for the annotation first: an earlier attempt may have succeeded although its
+        // response was lost.
+        let tag = format!(
+            "picket-{}",
+            &Digest::of(format!("{}|{}", incident.id, finding.verdict).as_bytes()).0[..TAG_DIGITS]
+        );
+        let found = endpoint_url(
+            &self.url,
+            &["api", "annotations"],
+            &[("tags", &tag), ("limit", "1")],
+        );
+        let found = self
+            .http
+            .get(SERVICE_NAME, &found, Some(&token), |reply| {
+                reply.by_status(SERVICE_NAME)
+            })
+            .await?;
         if serde_json::from_slice::<Vec<Value>>(&found.body).is_ok_and(|found| !found.is_empty()) {
             return Ok(());
         }
         let service = &incident.service;
-        let mut tags = vec!["picket".to_owned(), tag, format!("cluster:{}", service.cluster), format!("workload:{}", finding.workload())];
+        let mut tags = vec![
+            "picket".to_owned(),
+            tag,
+            format!("cluster:{}", service.cluster),
+            format!("workload:{}", finding.workload()),
+        ];
         if !service.namespace.is_empty() {
             tags.push(format!("namespace:{}", service.namespace));
         }
         // Grafana renders the text as HTML.
-        let text = escaped(&format!("{} ({})", finding.sentence, incident.id), TEXT_MAX, |c| match c {
-            '&' => Some("&amp;"),
-            '<' => Some("&lt;"),
-            '>' => Some("&gt;"),
-            _ => None,
-        });
+        let text = escaped(
+            &format!("{} ({})", finding.sentence, incident.id),
+            TEXT_MAX,
+            |c| match c {
+                '&' => Some("&amp;"),
+                '<' => Some("&lt;"),
+                '>' => Some("&gt;"),
+                _ => None,
+            },
+        );
         let note = json!({ "time": incident.onset.0, "tags": tags, "text": text });
         let url = endpoint_url(&self.url, &["api", "annotations"], &[]);
-        self.http.post(SERVICE_NAME, &url, Some(&token), &note, |reply| reply.by_status(SERVICE_NAME)).await.map(drop)
+        self.http
+            .post(SERVICE_NAME, &url, Some(&token), &note, |reply| {
+                reply.by_status(SERVICE_NAME)
+            })
+            .await
+            .map(drop)
     }
 }

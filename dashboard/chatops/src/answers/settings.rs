@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct AnswerSettings {
     /// The diagnosis as an annotation.
     pub grafana: GrafanaSettings,
-    /// Id of the Slack channel that receives alerts. Picket replies with its diagnosis in the alert's thread. Empty disables replies; needs `slack.bot_token_file`.
+    /// Id of the Slack channel that receives alerts. Picket replies with its diagnosis in the
+    /// alert's thread. Empty disables replies; needs `slack.bot_token_file`.
     pub thread_in: String,
     /// Silences that a person confirms, one entry for each cluster.
     pub silences: Vec<SilenceSettings>,
@@ -42,7 +43,12 @@ pub struct SilenceSettings {
 
 impl Default for SilenceSettings {
     fn default() -> Self {
-        Self { cluster: String::new(), url: String::new(), token_file: String::new(), minutes: 120 }
+        Self {
+            cluster: String::new(),
+            url: String::new(),
+            token_file: String::new(),
+            minutes: 120,
+        }
     }
 }
 
@@ -60,9 +66,14 @@ impl AnswerSettings {
 /// Returns why the address is invalid, without quoting it.
 pub fn server_url(text: &str, has_token: bool) -> Result<Url, String> {
     let url = Url::parse(text).map_err(|e| format!("is not a valid URL: {e}"))?;
-    let is_plain = url.username().is_empty() && url.password().is_none() && url.query().is_none() && url.fragment().is_none();
+    let is_plain = url.username().is_empty()
+        && url.password().is_none()
+        && url.query().is_none()
+        && url.fragment().is_none();
     if !matches!(url.scheme(), "http" | "https") || url.host_str().is_none() || !is_plain {
-        return Err("must be an http or https URL without credentials, query or fragment".to_owned());
+        return Err(
+            "must be an http or https URL without credentials, query or fragment".to_owned(),
+        );
     }
     let is_here = matches!(url.host_str(), Some("127.0.0.1" | "localhost" | "[::1]"));
     if has_token && url.scheme() == "http" && !is_here {
@@ -91,9 +102,12 @@ mod tests {
     fn token_requires_https_except_on_loopback() {
         assert!(server_url("http://alertmanager.monitoring.svc:9093", false).is_ok());
         assert!(server_url("http://127.0.0.1:3000/grafana/", true).is_ok());
-        for (bad, has_token) in
-            [("http://grafana.monitoring.svc", true), ("grafana:3000", false), ("https://a:b@c", false), ("ftp://a", false)]
-        {
+        for (bad, has_token) in [
+            ("http://grafana.monitoring.svc", true),
+            ("grafana:3000", false),
+            ("https://a:b@c", false),
+            ("ftp://a", false),
+        ] {
             assert!(server_url(bad, has_token).is_err(), "{bad}");
         }
     }
@@ -101,6 +115,9 @@ mod tests {
     #[test]
     fn keeps_base_path() {
         let base = Url::parse("https://ops.example/grafana/").unwrap();
-        assert_eq!(endpoint_url(&base, &["api", "x"], &[("a", "b c")]).as_str(), "https://ops.example/grafana/api/x?a=b+c");
+        assert_eq!(
+            endpoint_url(&base, &["api", "x"], &[("a", "b c")]).as_str(),
+            "https://ops.example/grafana/api/x?a=b+c"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Proposes to silence the alerts of a diagnosed incident, and silences them after a person has confirmed.
+//! Proposes to silence the alerts of a diagnosed incident, and silences them after a person has
+//! confirmed.
 
 use super::alertmanager::{Alertmanager, Labels};
 use super::answer_log::{read, write};
@@ -20,7 +21,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of stored proposals. The oldest are removed first.
 const PROPOSALS_MAX: usize = 500;
-/// Maximum number of alerts that one confirmation silences. A person could not review a longer list.
+/// Maximum number of alerts that one confirmation silences. A person could not review a longer
+/// list.
 const ALERTS_MAX: usize = 20;
 /// Time in which a proposal can be confirmed.
 const ANSWER_MS: i64 = 12 * 3_600_000;
@@ -64,8 +66,11 @@ impl Proposal {
     pub fn alert_lines(&self) -> Vec<String> {
         let line = |labels: &Labels| {
             let name = labels.get("alertname").map_or("", String::as_str);
-            let rest: Vec<_> =
-                labels.iter().filter(|(label, _)| *label != "alertname").map(|(label, value)| format!("{label}={value}")).collect();
+            let rest: Vec<_> = labels
+                .iter()
+                .filter(|(label, _)| *label != "alertname")
+                .map(|(label, value)| format!("{label}={value}"))
+                .collect();
             clean(&format!("{name} ({})", rest.join(", ")), 300)
         };
         self.alerts.iter().map(line).collect()
@@ -87,19 +92,34 @@ impl Silences {
     ///
     /// # Errors
     /// `Unavailable` if the file cannot be read, `Damaged` if its content is invalid.
-    pub fn open(path: PathBuf, servers: BTreeMap<ClusterName, Alertmanager>, wall: Clock) -> PortResult<Self> {
+    pub fn open(
+        path: PathBuf,
+        servers: BTreeMap<ClusterName, Alertmanager>,
+        wall: Clock,
+    ) -> PortResult<Self> {
         let proposals = Mutex::new(read(&path)?);
-        Ok(Self { path, servers, wall, proposals, confirming: tokio::sync::Mutex::new(()) })
+        Ok(Self {
+            path,
+            servers,
+            wall,
+            proposals,
+            confirming: tokio::sync::Mutex::new(()),
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Proposal>> {
-        self.proposals.lock().unwrap_or_else(PoisonError::into_inner)
+        self.proposals
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the proposal for an incident.
     #[must_use]
     pub fn of(&self, incident: &IncidentId) -> Option<Proposal> {
-        self.lock().iter().find(|proposal| proposal.incident == *incident).cloned()
+        self.lock()
+            .iter()
+            .find(|proposal| proposal.incident == *incident)
+            .cloned()
     }
 
     fn save(&self, proposal: Proposal) -> PortResult<()> {
@@ -114,34 +134,66 @@ impl Silences {
     /// Silences the alerts of a proposal in a person's name.
     ///
     /// # Errors
-    /// `NotFound` if there is no proposal for the incident. `Refused` if the proposal was already confirmed, is too old, has changed
-    /// since it was shown or is no longer needed. Otherwise the error of the Alertmanager.
-    pub async fn confirm(&self, incident: &IncidentId, digest: &Digest, by: &str) -> PortResult<Proposal> {
+    /// `NotFound` if there is no proposal for the incident. `Refused` if the proposal was already
+    /// confirmed, is too old, has changed since it was shown or is no longer needed. Otherwise the
+    /// error of the Alertmanager.
+    pub async fn confirm(
+        &self,
+        incident: &IncidentId,
+        digest: &Digest,
+        by: &str,
+    ) -> PortResult<Proposal> {
         let _one = self.confirming.lock().await;
         let refused = |why: String| PortError::refused("the silence", why);
-        let mut proposal = self.of(incident).ok_or_else(|| PortError::NotFound { what: format!("a silence for {incident}") })?;
+        let mut proposal = self.of(incident).ok_or_else(|| PortError::NotFound {
+            what: format!("a silence for {incident}"),
+        })?;
         let now = (self.wall)();
         if let Some(by) = &proposal.silenced_by {
             return Err(refused(format!("{by} has confirmed it already")));
         }
         if proposal.digest != *digest {
-            return Err(refused("the alerts have changed since it was shown; look at the newest proposal".to_owned()));
+            return Err(refused(
+                "the alerts have changed since it was shown; look at the newest proposal"
+                    .to_owned(),
+            ));
         }
         if now.0 - proposal.made_at > ANSWER_MS {
-            return Err(refused("it was proposed more than twelve hours ago".to_owned()));
+            return Err(refused(
+                "it was proposed more than twelve hours ago".to_owned(),
+            ));
         }
         let server = self.servers.get(&proposal.service.cluster);
-        let server = server.ok_or_else(|| refused(format!("no Alertmanager is configured for {}", proposal.service.cluster)))?;
+        let server = server.ok_or_else(|| {
+            refused(format!(
+                "no Alertmanager is configured for {}",
+                proposal.service.cluster
+            ))
+        })?;
         let mut firing = Vec::new();
-        for name in proposal.alerts.iter().filter_map(|labels| labels.get("alertname")).collect::<BTreeSet<_>>() {
+        for name in proposal
+            .alerts
+            .iter()
+            .filter_map(|labels| labels.get("alertname"))
+            .collect::<BTreeSet<_>>()
+        {
             firing.extend(server.firing(name).await?);
         }
         // Skip alerts that have ended or that an earlier attempt has silenced.
-        let left: Vec<_> = proposal.alerts.iter().filter(|labels| firing.contains(labels)).collect();
+        let left: Vec<_> = proposal
+            .alerts
+            .iter()
+            .filter(|labels| firing.contains(labels))
+            .collect();
         if left.is_empty() {
-            return Err(refused("all of the alerts have ended or are already silenced".to_owned()));
+            return Err(refused(
+                "all of the alerts have ended or are already silenced".to_owned(),
+            ));
         }
-        let comment = format!("incident {incident} of {}, proposed by Picket", proposal.service);
+        let comment = format!(
+            "incident {incident} of {}, proposed by Picket",
+            proposal.service
+        );
         for labels in left {
             server.silence(labels, now, by, &comment).await?;
         }
@@ -155,7 +207,8 @@ impl Silences {
     }
 }
 
-/// Publishes proposed silences on the bus, and posts them in Slack if a bot or webhook is configured.
+/// Publishes proposed silences on the bus, and posts them in Slack if a bot or webhook is
+/// configured.
 pub struct SilenceProposals<B> {
     pub bus: B,
     pub silences: Arc<Silences>,
@@ -174,9 +227,18 @@ impl<B: Bus + 'static> SilenceProposals<B> {
         let mut found = Vec::new();
         for name in finding.alert_names() {
             let firing = server.firing(name).await?;
-            let is_meant = |labels: &&Labels| finding.incident.services.contains(&(self.service_of)(labels, cluster));
-            match (firing.iter().filter(is_meant).cloned().collect::<Vec<_>>(), firing.as_slice()) {
-                // Telemetry and the alert may use different names for the workload. Accept the alert if it is the only one.
+            let is_meant = |labels: &&Labels| {
+                finding
+                    .incident
+                    .services
+                    .contains(&(self.service_of)(labels, cluster))
+            };
+            match (
+                firing.iter().filter(is_meant).cloned().collect::<Vec<_>>(),
+                firing.as_slice(),
+            ) {
+                // Telemetry and the alert may use different names for the workload. Accept the
+                // alert if it is the only one.
                 (meant, [only]) if meant.is_empty() => found.push(only.clone()),
                 (meant, _) => found.extend(meant),
             }
@@ -192,10 +254,17 @@ impl<B: Bus + 'static> Answer for SilenceProposals<B> {
     async fn answer(&self, finding: &Finding) -> PortResult<()> {
         let incident = &finding.incident;
         // No Alertmanager is configured for this cluster.
-        let Some(server) = self.silences.servers.get(&incident.service.cluster) else { return Ok(()) };
+        let Some(server) = self.silences.servers.get(&incident.service.cluster) else {
+            return Ok(());
+        };
         let alerts = self.alerts(finding, server).await?;
         if alerts.is_empty() {
-            return Err(PortError::NotFound { what: format!("an alert of {} that fires and is not silenced", incident.service) });
+            return Err(PortError::NotFound {
+                what: format!(
+                    "an alert of {} that fires and is not silenced",
+                    incident.service
+                ),
+            });
         }
         let proposal = Proposal {
             incident: incident.id.clone(),
@@ -209,7 +278,9 @@ impl<B: Bus + 'static> Answer for SilenceProposals<B> {
         };
         self.silences.save(proposal.clone())?;
         publish(&self.bus, &proposal).await?;
-        let Some((client, key)) = &self.slack else { return Ok(()) };
+        let Some((client, key)) = &self.slack else {
+            return Ok(());
+        };
         let question = Question {
             entry: incident.id.as_str().into(),
             digest: proposal.digest.clone(),
@@ -217,13 +288,25 @@ impl<B: Bus + 'static> Answer for SilenceProposals<B> {
             expires: (self.clock)().plus_ms(ANSWER_MS),
         };
         let button = key.as_ref().map(|key| (key, &question));
-        let posted = message::silence(&proposal, &finding.sentence, button, self.dashboard.incident(&incident.id));
+        let posted = message::silence(
+            &proposal,
+            &finding.sentence,
+            button,
+            self.dashboard.incident(&incident.id),
+        );
         client.post(&posted).await.map(drop)
     }
 }
 
 /// Publishes a proposal for the command line.
 pub(super) async fn publish<B: Bus>(bus: &B, proposal: &Proposal) -> PortResult<()> {
-    let value = serde_json::to_vec(proposal).map_err(|e| PortError::Damaged { what: "the proposal".to_owned(), why: e.to_string() })?;
-    bus.put(&format!("{}{}", Proposal::TOPIC_PREFIX, proposal.incident), value).await
+    let value = serde_json::to_vec(proposal).map_err(|e| PortError::Damaged {
+        what: "the proposal".to_owned(),
+        why: e.to_string(),
+    })?;
+    bus.put(
+        &format!("{}{}", Proposal::TOPIC_PREFIX, proposal.incident),
+        value,
+    )
+    .await
 }

@@ -1,6 +1,7 @@
-//! Silences alerts after a person has confirmed this on the command line. The command sends the confirmation over the bus, because
-//! only this process calls the Alertmanagers. Every client of the bus can publish there, so a confirmation counts only if it is signed with
-//! the key of a person's certificate.
+//! Silences alerts after a person has confirmed this on the command line. The command sends the
+//! confirmation over the bus, because only this process calls the Alertmanagers. Every client of
+//! the bus can publish there, so a confirmation counts only if it is signed with the key of a
+//! person's certificate.
 
 use super::silence::{Silences, publish};
 use picket_core::action::Digest;
@@ -13,7 +14,8 @@ use std::time::Duration;
 
 /// Time between two reads of the bus.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Ignore older confirmations. They were sent to an earlier process, or while this one was not running.
+/// Ignore older confirmations. They were sent to an earlier process, or while this one was not
+/// running.
 const ANSWER_WITHIN_MS: i64 = 60_000;
 
 /// Returns who has signed a statement, or why the signature does not count.
@@ -41,14 +43,20 @@ impl SilenceRequest {
     /// Returns what the person signs.
     #[must_use]
     pub fn statement(&self) -> Vec<u8> {
-        format!("picket silence 1\n{}\n{}\n{}", self.incident, self.digest.0, self.at).into_bytes()
+        format!(
+            "picket silence 1\n{}\n{}\n{}",
+            self.incident, self.digest.0, self.at
+        )
+        .into_bytes()
     }
 
     /// Returns the person who has signed the confirmation.
     fn signer(&self, signer_of: &SignerOf) -> PortResult<Principal> {
         let refused = |why: String| PortError::refused("the confirmation", why);
         if self.signature.is_empty() {
-            return Err(refused("it is not signed; use `picket` of this release to confirm".to_owned()));
+            return Err(refused(
+                "it is not signed; use `picket` of this release to confirm".to_owned(),
+            ));
         }
         match signer_of(&self.statement(), &self.signature) {
             Ok(person @ Principal::Human(_)) => Ok(person),
@@ -81,12 +89,25 @@ impl<B: Bus> SilenceRequests<B> {
     }
 
     async fn poll(&self, revision: &mut u64) -> PortResult<()> {
-        for value in self.bus.latest(SilenceRequest::TOPIC_PREFIX, *revision).await? {
+        for value in self
+            .bus
+            .latest(SilenceRequest::TOPIC_PREFIX, *revision)
+            .await?
+        {
             let request = serde_json::from_slice::<SilenceRequest>(&value.value);
             *revision = (*revision).max(value.revision);
-            let Some(request) = request.ok().filter(|request| ((self.wall)().0 - request.at).abs() <= ANSWER_WITHIN_MS) else { continue };
+            let Some(request) = request
+                .ok()
+                .filter(|request| ((self.wall)().0 - request.at).abs() <= ANSWER_WITHIN_MS)
+            else {
+                continue;
+            };
             let confirmed = match request.signer(&self.signer_of) {
-                Ok(person) => self.silences.confirm(&request.incident, &request.digest, &person.to_string()).await,
+                Ok(person) => {
+                    self.silences
+                        .confirm(&request.incident, &request.digest, &person.to_string())
+                        .await
+                }
                 Err(error) => {
                     tracing::warn!(incident = %request.incident, by = request.by, %error, "rejected a silence confirmation");
                     Err(error)

@@ -1,5 +1,5 @@
-//! Sends a diagnosis to Slack as a reply to the message in which Alertmanager or Grafana posted the alert (Slack,
-//! "conversations.history").
+//! Sends a diagnosis to Slack as a reply to the message in which Alertmanager or Grafana posted the
+//! alert (Slack, "conversations.history").
 
 use super::answerer::Answer;
 use super::finding::Finding;
@@ -27,11 +27,21 @@ pub struct ThreadReplies {
 impl ThreadReplies {
     #[must_use]
     pub fn new(client: Arc<SlackClient>, channel: &str, dashboard: Dashboard) -> Self {
-        Self { client, channel: channel.to_owned(), dashboard, own: OnceCell::new() }
+        Self {
+            client,
+            channel: channel.to_owned(),
+            dashboard,
+            own: OnceCell::new(),
+        }
     }
 
     async fn own_id(&self) -> PortResult<&str> {
-        let ask = async || Ok(self.client.read("auth.test", &[]).await?["bot_id"].as_str().unwrap_or_default().to_owned());
+        let ask = async || {
+            Ok(self.client.read("auth.test", &[]).await?["bot_id"]
+                .as_str()
+                .unwrap_or_default()
+                .to_owned())
+        };
         self.own.get_or_try_init(ask).await.map(String::as_str)
     }
 }
@@ -42,18 +52,33 @@ impl Answer for ThreadReplies {
     async fn answer(&self, finding: &Finding) -> PortResult<()> {
         let own = self.own_id().await?;
         let oldest = finding.incident.onset.plus_ms(-BEFORE_MS).to_string();
-        let asked = [("channel", self.channel.as_str()), ("oldest", oldest.as_str()), ("limit", MESSAGES_MAX)];
+        let asked = [
+            ("channel", self.channel.as_str()),
+            ("oldest", oldest.as_str()),
+            ("limit", MESSAGES_MAX),
+        ];
         let history = self.client.read("conversations.history", &asked).await?;
-        let messages = history["messages"].as_array().map(Vec::as_slice).unwrap_or_default();
+        let messages = history["messages"]
+            .as_array()
+            .map(Vec::as_slice)
+            .unwrap_or_default();
         let thread = thread_of(messages, finding, own).ok_or_else(|| PortError::NotFound {
-            what: format!("a message in {} that names {}", self.channel, finding.alert_names().join(", ")),
+            what: format!(
+                "a message in {} that names {}",
+                self.channel,
+                finding.alert_names().join(", ")
+            ),
         })?;
-        let reply = message::plain_message(&finding.summary(), self.dashboard.incident(&finding.incident.id));
+        let reply = message::plain_message(
+            &finding.summary(),
+            self.dashboard.incident(&finding.incident.id),
+        );
         self.client.reply(&self.channel, thread, &reply).await
     }
 }
 
-/// Returns the thread of the newest message that names one of the alerts. Prefers messages that also name the workload.
+/// Returns the thread of the newest message that names one of the alerts. Prefers messages that
+/// also name the workload.
 fn thread_of<'a>(messages: &'a [Value], finding: &Finding, own: &str) -> Option<&'a str> {
     let names = finding.alert_names();
     let rank = |message: &'a Value| {
@@ -63,10 +88,17 @@ fn thread_of<'a>(messages: &'a [Value], finding: &Finding, own: &str) -> Option<
         let mut text = String::new();
         collect_text(message, &mut text);
         let is_over = text.contains("RESOLVED") && !text.contains("FIRING");
-        let thread = message["thread_ts"].as_str().or_else(|| message["ts"].as_str())?;
-        (!is_over && names.iter().any(|name| has_word(&text, name))).then(|| (has_word(&text, finding.workload()), thread))
+        let thread = message["thread_ts"]
+            .as_str()
+            .or_else(|| message["ts"].as_str())?;
+        (!is_over && names.iter().any(|name| has_word(&text, name)))
+            .then(|| (has_word(&text, finding.workload()), thread))
     };
-    messages.iter().filter_map(rank).max().map(|(_, thread)| thread)
+    messages
+        .iter()
+        .filter_map(rank)
+        .max()
+        .map(|(_, thread)| thread)
 }
 
 /// Collects all texts of a message, because senders use attachments, fields or blocks.
@@ -84,5 +116,7 @@ fn collect_text(value: &Value, into: &mut String) {
 
 fn has_word(text: &str, word: &str) -> bool {
     let is_end = |c: Option<char>| c.is_none_or(|c| !c.is_alphanumeric());
-    text.match_indices(word).any(|(at, _)| is_end(text[..at].chars().next_back()) && is_end(text[at + word.len()..].chars().next()))
+    text.match_indices(word).any(|(at, _)| {
+        is_end(text[..at].chars().next_back()) && is_end(text[at + word.len()..].chars().next())
+    })
 }

@@ -115,10 +115,21 @@ pub fn needs_person(entry: &LedgerEntry) -> bool {
 #[must_use]
 pub fn decide(previous: &SentLog, entry: &LedgerEntry, now: Timestamp) -> Vec<Outgoing> {
     let sent_log = previous.of(&entry.id);
-    let out = |channel: Channel| move |kind: MessageKind| Outgoing { channel, kind, entry: entry.id.clone(), step: entry.history.len() };
+    let out = |channel: Channel| {
+        move |kind: MessageKind| Outgoing {
+            channel,
+            kind,
+            entry: entry.id.clone(),
+            step: entry.history.len(),
+        }
+    };
     let mut all = Vec::new();
     for channel in [Channel::Slack, Channel::Teams] {
-        all.extend(chat(sent_log.and_then(|s| s.last_message(channel)), entry, now).into_iter().map(out(channel)));
+        all.extend(
+            chat(sent_log.and_then(|s| s.last_message(channel)), entry, now)
+                .into_iter()
+                .map(out(channel)),
+        );
     }
     all.extend(alert(sent_log.and_then(|s| s.alarm), entry).map(out(Channel::PagerDuty)));
     all
@@ -128,11 +139,25 @@ pub fn decide(previous: &SentLog, entry: &LedgerEntry, now: Timestamp) -> Vec<Ou
 /// ledger no longer contains.
 #[must_use]
 pub fn decide_gone(previous: &SentLog, id: &EntryId) -> Vec<Outgoing> {
-    let Some(sent_log) = previous.of(id) else { return Vec::new() };
-    let chats =
-        [Channel::Slack, Channel::Teams].into_iter().filter(|c| sent_log.last_message(*c).is_some()).map(|c| (c, MessageKind::Gone));
-    let alert = sent_log.alarm.map(|_| (Channel::PagerDuty, MessageKind::Resolve));
-    chats.chain(alert).map(|(channel, kind)| Outgoing { channel, kind, entry: id.clone(), step: usize::MAX }).collect()
+    let Some(sent_log) = previous.of(id) else {
+        return Vec::new();
+    };
+    let chats = [Channel::Slack, Channel::Teams]
+        .into_iter()
+        .filter(|c| sent_log.last_message(*c).is_some())
+        .map(|c| (c, MessageKind::Gone));
+    let alert = sent_log
+        .alarm
+        .map(|_| (Channel::PagerDuty, MessageKind::Resolve));
+    chats
+        .chain(alert)
+        .map(|(channel, kind)| Outgoing {
+            channel,
+            kind,
+            entry: id.clone(),
+            step: usize::MAX,
+        })
+        .collect()
 }
 
 fn chat(last: Option<&LastMessage>, entry: &LedgerEntry, now: Timestamp) -> Vec<MessageKind> {
@@ -141,14 +166,22 @@ fn chat(last: Option<&LastMessage>, entry: &LedgerEntry, now: Timestamp) -> Vec<
     match (before, attention(entry)) {
         (Some((Stage::Asked, of)), Attention::Asking) if of == step => vec![],
         (_, Attention::Asking) if entry.deadline.is_some_and(|deadline| deadline <= now) => vec![],
-        (Some((Stage::Asked, _)), Attention::Asking) => vec![MessageKind::AskedAgain, MessageKind::Ask],
+        (Some((Stage::Asked, _)), Attention::Asking) => {
+            vec![MessageKind::AskedAgain, MessageKind::Ask]
+        }
         (_, Attention::Asking) => vec![MessageKind::Ask],
         (Some((Stage::Paged, of)), Attention::Paging) if of == step => vec![],
-        (Some((Stage::Asked, _)), Attention::Paging) => vec![MessageKind::Answered, MessageKind::Page],
+        (Some((Stage::Asked, _)), Attention::Paging) => {
+            vec![MessageKind::Answered, MessageKind::Page]
+        }
         (_, Attention::Paging) => vec![MessageKind::Page],
-        (Some((Stage::Asked | Stage::Paged, _)), Attention::InProgress) => vec![MessageKind::Answered],
+        (Some((Stage::Asked | Stage::Paged, _)), Attention::InProgress) => {
+            vec![MessageKind::Answered]
+        }
         (Some(_), Attention::Over) => vec![MessageKind::Over],
-        (None | Some((Stage::Answered, _)), Attention::InProgress) | (None, Attention::Over) => vec![],
+        (None | Some((Stage::Answered, _)), Attention::InProgress) | (None, Attention::Over) => {
+            vec![]
+        }
     }
 }
 
@@ -156,12 +189,16 @@ fn chat(last: Option<&LastMessage>, entry: &LedgerEntry, now: Timestamp) -> Vec<
 /// An undo belongs to its parent's alert, unless a person must look at the undo itself.
 fn alert(open: Option<Alarm>, entry: &LedgerEntry) -> Option<MessageKind> {
     let looks = attention(entry) == Attention::Paging;
-    let is_severe = entry.severity.number() <= 2 && entry.parent.is_none() && attention(entry) != Attention::Over;
+    let is_severe = entry.severity.number() <= 2
+        && entry.parent.is_none()
+        && attention(entry) != Attention::Over;
     match open {
         None => (looks || is_severe).then_some(MessageKind::Raise),
         // A person may have acknowledged the alert when it was only a question. Update it, because
         // the action has gone wrong.
-        Some(alarm) if looks => (!alarm.looks || alarm.step != entry.history.len()).then_some(MessageKind::Raise),
+        Some(alarm) if looks => {
+            (!alarm.looks || alarm.step != entry.history.len()).then_some(MessageKind::Raise)
+        }
         Some(_) => (!is_severe).then_some(MessageKind::Resolve),
     }
 }

@@ -25,7 +25,10 @@ impl EntryCache {
     /// only grows, so the longer one is newer.
     pub fn record(&self, entry: &LedgerEntry) -> bool {
         let mut entries = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        let before = entries.known.get(&entry.id).map(|known| (known.history.len(), known.state.is_terminal()));
+        let before = entries
+            .known
+            .get(&entry.id)
+            .map(|known| (known.history.len(), known.state.is_terminal()));
         if before.is_some_and(|(states, _)| states > entry.history.len()) {
             return false;
         }
@@ -33,7 +36,9 @@ impl EntryCache {
             entries.over.push_back(entry.id.clone());
         }
         entries.known.insert(entry.id.clone(), entry.clone());
-        while entries.over.len() > ENDED_MAX || (entries.known.len() > ENTRIES_MAX && !entries.over.is_empty()) {
+        while entries.over.len() > ENDED_MAX
+            || (entries.known.len() > ENTRIES_MAX && !entries.over.is_empty())
+        {
             if let Some(oldest) = entries.over.pop_front() {
                 entries.known.remove(&oldest);
             }
@@ -44,6 +49,11 @@ impl EntryCache {
     /// Returns the newest known state of an entry.
     #[must_use]
     pub fn get(&self, id: &EntryId) -> Option<LedgerEntry> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).known.get(id).cloned()
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .known
+            .get(id)
+            .cloned()
     }
 }

@@ -37,8 +37,24 @@ impl<C: Coordinator> Follower<C> {
     /// Creates a follower that starts by reading the whole ledger. `coordinator`
     /// must be allowed to read it.
     #[must_use]
-    pub fn new(coordinator: C, entry_cache: Arc<EntryCache>, store: Arc<Store>, queues: Vec<Arc<ChannelQueue>>, clock: Clock) -> Self {
-        Self { coordinator, entry_cache, store, queues, clock, watch_ms: WATCH_MS, revision: 0, needs_full_read: true, has_followed: false }
+    pub fn new(
+        coordinator: C,
+        entry_cache: Arc<EntryCache>,
+        store: Arc<Store>,
+        queues: Vec<Arc<ChannelQueue>>,
+        clock: Clock,
+    ) -> Self {
+        Self {
+            coordinator,
+            entry_cache,
+            store,
+            queues,
+            clock,
+            watch_ms: WATCH_MS,
+            revision: 0,
+            needs_full_read: true,
+            has_followed: false,
+        }
     }
 
     /// Sets how long to wait for a change.
@@ -55,28 +71,58 @@ impl<C: Coordinator> Follower<C> {
     pub async fn step(&mut self) -> PortResult<()> {
         // Do not wait the first time, because open entries may need messages now.
         let wait_ms = if self.has_followed { self.watch_ms } else { 0 };
-        let page = with_timeout(wait_ms, "watch", self.coordinator.watch(self.revision, wait_ms)).await?;
+        let page = with_timeout(
+            wait_ms,
+            "watch",
+            self.coordinator.watch(self.revision, wait_ms),
+        )
+        .await?;
         // Do not use `any`: the call must reach every queue, because it resets the queue's flag.
-        let overflowed = self.queues.iter().filter(|queue| queue.take_resync_request()).count() > 0;
+        let overflowed = self
+            .queues
+            .iter()
+            .filter(|queue| queue.take_resync_request())
+            .count()
+            > 0;
         self.needs_full_read |= page.compacted || overflowed;
         // Collect the ids before reading the entries. Ids added during the reading belong
         // to entries that exist.
-        let open: BTreeSet<EntryId> =
-            if self.needs_full_read { self.store.read(|sent_log| sent_log.ids().cloned().collect()) } else { BTreeSet::new() };
+        let open: BTreeSet<EntryId> = if self.needs_full_read {
+            self.store
+                .read(|sent_log| sent_log.ids().cloned().collect())
+        } else {
+            BTreeSet::new()
+        };
         let entries: Vec<LedgerEntry> = if self.needs_full_read {
             with_timeout(0, "entries", self.coordinator.entries(SETTLED_MAX)).await?
         } else {
-            page.changes.into_iter().map(|change| change.entry).collect()
+            page.changes
+                .into_iter()
+                .map(|change| change.entry)
+                .collect()
         };
         // Read the stop epoch after the entries. If a STOP happens in between, it cancels
         // the entries, so their questions are void anyway. In the opposite order, a
         // question asked after the STOP could carry the epoch from before it, and its
         // approval would never be valid.
-        let asks = entries.iter().any(|entry| entry.state == EntryState::AwaitingApproval);
-        let stop = if asks { Some(with_timeout(0, "status", self.coordinator.status()).await?.stop) } else { None };
+        let asks = entries
+            .iter()
+            .any(|entry| entry.state == EntryState::AwaitingApproval);
+        let stop = if asks {
+            Some(
+                with_timeout(0, "status", self.coordinator.status())
+                    .await?
+                    .stop,
+            )
+        } else {
+            None
+        };
         let stop_epoch = stop.as_ref().map_or(0, |stop| stop.epoch);
         let is_stopped = stop.is_some_and(|stop| stop.set);
-        let gone: Vec<_> = open.into_iter().filter(|id| !entries.iter().any(|entry| entry.id == *id)).collect();
+        let gone: Vec<_> = open
+            .into_iter()
+            .filter(|id| !entries.iter().any(|entry| entry.id == *id))
+            .collect();
         let mut held_back = false;
         for entry in entries {
             if !self.entry_cache.record(&entry) {
@@ -102,15 +148,33 @@ impl<C: Coordinator> Follower<C> {
             // Check the queue first: a worker records its messages before it finishes an item.
             let is_known = queue.has(subject.id());
             let needs = is_known
-                || self.store.read(|sent_log| subject.due(sent_log, (self.clock)())).iter().any(|out| out.channel == queue.channel());
+                || self
+                    .store
+                    .read(|sent_log| subject.due(sent_log, (self.clock)()))
+                    .iter()
+                    .any(|out| out.channel == queue.channel());
             if needs {
-                queue.put(Item { subject: subject.clone(), stop_epoch, due: None });
+                queue.put(Item {
+                    subject: subject.clone(),
+                    stop_epoch,
+                    due: None,
+                });
             }
         }
     }
 }
 
-async fn with_timeout<T>(wait_ms: u64, what: &str, call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
+async fn with_timeout<T>(
+    wait_ms: u64,
+    what: &str,
+    call: impl Future<Output = PortResult<T>>,
+) -> PortResult<T> {
     let deadline = CALL_DEADLINE + Duration::from_millis(wait_ms);
-    tokio::time::timeout(deadline, call).await.unwrap_or_else(|_| Err(PortError::Timeout { what: format!("the coordinator's {what}") }))
+    tokio::time::timeout(deadline, call)
+        .await
+        .unwrap_or_else(|_| {
+            Err(PortError::Timeout {
+                what: format!("the coordinator's {what}"),
+            })
+        })
 }

@@ -1,5 +1,5 @@
-//! Reports components of the mesh that are silent or failing, and workloads that are broken. Reports
-//! again when they work.
+//! Reports components of the mesh that are silent or failing, and workloads that are broken.
+//! Reports again when they work.
 
 use super::decide::{Channel, MessageKind, Outgoing};
 use super::pending::{Item, Subject};
@@ -28,7 +28,10 @@ pub struct PartUpdate {
 
 impl From<PartState> for PartUpdate {
     fn from(state: PartState) -> Self {
-        Self { id: format!("part-{}", state.part).into(), state }
+        Self {
+            id: format!("part-{}", state.part).into(),
+            state,
+        }
     }
 }
 
@@ -60,7 +63,14 @@ pub fn decide_state(previous: &SentLog, id: &EntryId, is_broken: Option<bool>) -
         (Channel::Slack | Channel::Teams, true, Some(false)) => Some(MessageKind::Over),
         _ => None,
     };
-    let out = |channel: Channel| kind_for(channel).map(|kind| Outgoing { channel, kind, entry: id.clone(), step: 0 });
+    let out = |channel: Channel| {
+        kind_for(channel).map(|kind| Outgoing {
+            channel,
+            kind,
+            entry: id.clone(),
+            step: 0,
+        })
+    };
     Channel::ALL.into_iter().filter_map(out).collect()
 }
 
@@ -90,7 +100,12 @@ impl HealthNotifier {
             for state in (self.parts)() {
                 if !state.standing.is_unhealthy() {
                     in_trouble_since.remove(&state.part);
-                } else if in_trouble_since.entry(state.part.clone()).or_insert_with(Instant::now).elapsed() < self.grace_period {
+                } else if in_trouble_since
+                    .entry(state.part.clone())
+                    .or_insert_with(Instant::now)
+                    .elapsed()
+                    < self.grace_period
+                {
                     continue;
                 }
                 self.enqueue(&Subject::Part(Box::new(state.into())));
@@ -103,11 +118,17 @@ impl HealthNotifier {
 
     fn enqueue(&self, subject: &Subject) {
         // These messages do not depend on the time.
-        let due = self.store.read(|sent_log| subject.due(sent_log, Timestamp::default()));
+        let due = self
+            .store
+            .read(|sent_log| subject.due(sent_log, Timestamp::default()));
         for queue in &self.queues {
             // If an item is already queued, replace it, because it may be outdated.
             if queue.has(subject.id()) || due.iter().any(|out| out.channel == queue.channel()) {
-                queue.put(Item { subject: subject.clone(), stop_epoch: 0, due: None });
+                queue.put(Item {
+                    subject: subject.clone(),
+                    stop_epoch: 0,
+                    due: None,
+                });
             }
         }
     }

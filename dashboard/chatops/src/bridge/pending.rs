@@ -105,7 +105,11 @@ impl PendingItems {
     /// Creates a queue for at most `max` entries, at least one.
     #[must_use]
     pub fn new(max: usize) -> Self {
-        Self { max: max.max(1), order: VecDeque::new(), items: BTreeMap::new() }
+        Self {
+            max: max.max(1),
+            order: VecDeque::new(),
+            items: BTreeMap::new(),
+        }
     }
 
     /// Returns true if the entry is queued.
@@ -136,7 +140,15 @@ impl PendingItems {
         }
         let mut gone = PutOutcome::Queued;
         if self.items.len() >= self.max {
-            let old = self.order.iter().find(|id| self.items.get(*id).is_some_and(|i| !i.subject.needs_person())).cloned();
+            let old = self
+                .order
+                .iter()
+                .find(|id| {
+                    self.items
+                        .get(*id)
+                        .is_some_and(|i| !i.subject.needs_person())
+                })
+                .cloned();
             match old {
                 Some(old) => {
                     self.remove(&old);
@@ -153,7 +165,15 @@ impl PendingItems {
 
     /// Takes the oldest item that is due at `now`.
     pub fn take(&mut self, now: Instant) -> Option<Item> {
-        let id = self.order.iter().find(|id| self.items.get(*id).is_some_and(|i| i.due.is_none_or(|due| due <= now))).cloned()?;
+        let id = self
+            .order
+            .iter()
+            .find(|id| {
+                self.items
+                    .get(*id)
+                    .is_some_and(|i| i.due.is_none_or(|due| due <= now))
+            })
+            .cloned()?;
         self.remove(&id)
     }
 

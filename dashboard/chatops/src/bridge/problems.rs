@@ -37,12 +37,15 @@ pub struct ProblemUpdate {
 
 impl From<Problem> for ProblemUpdate {
     fn from(problem: Problem) -> Self {
-        Self { id: format!("problem-{}", problem.workload).into(), problem }
+        Self {
+            id: format!("problem-{}", problem.workload).into(),
+            problem,
+        }
     }
 }
 
-/// Returns the messages that are still needed for a problem: one when it starts, and one when it has
-/// ended.
+/// Returns the messages that are still needed for a problem: one when it starts, and one when it
+/// has ended.
 #[must_use]
 pub fn decide_problem(previous: &SentLog, update: &ProblemUpdate) -> Vec<Outgoing> {
     decide_state(previous, &update.id, Some(!update.problem.is_over))

@@ -54,8 +54,18 @@ impl ChannelQueue {
     /// Creates a queue for at most `max` entries.
     #[must_use]
     pub fn new(channel: Channel, max: usize) -> Self {
-        let inner = Inner { pending: PendingItems::new(max), in_flight: None, overflowed: false, last_error: None };
-        Self { channel, max, inner: Mutex::new(inner), wakeup: Notify::new() }
+        let inner = Inner {
+            pending: PendingItems::new(max),
+            in_flight: None,
+            overflowed: false,
+            last_error: None,
+        };
+        Self {
+            channel,
+            max,
+            inner: Mutex::new(inner),
+            wakeup: Notify::new(),
+        }
     }
 
     #[must_use]
@@ -63,7 +73,8 @@ impl ChannelQueue {
         self.channel
     }
 
-    /// Returns true if an entry is queued or being processed. A newer state must then be queued, even if no message seems to be missing.
+    /// Returns true if an entry is queued or being processed. A newer state must then be queued,
+    /// even if no message seems to be missing.
     #[must_use]
     pub fn has(&self, id: &EntryId) -> bool {
         let inner = self.lock();
@@ -150,7 +161,8 @@ impl ChannelQueue {
 
 impl Inner {
     fn measure(&self, channel: Channel) {
-        metrics::gauge!("picket_chatops_waiting", "channel" => channel.as_str()).set(self.pending.len() as f64);
+        metrics::gauge!("picket_chatops_waiting", "channel" => channel.as_str())
+            .set(self.pending.len() as f64);
     }
 
     fn put(&mut self, channel: Channel, item: Item) {
@@ -161,7 +173,8 @@ impl Inner {
             PutOutcome::Dropped => id,
             PutOutcome::Full => {
                 self.overflowed = true;
-                metrics::counter!("picket_chatops_questions_held_back_total", "channel" => channel).increment(1);
+                metrics::counter!("picket_chatops_questions_held_back_total", "channel" => channel)
+                    .increment(1);
                 tracing::error!(channel, entry = %id, "channel queue is full of approval requests and pages; this one will be queued later");
                 return;
             }

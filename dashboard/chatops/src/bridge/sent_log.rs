@@ -103,7 +103,12 @@ impl SentLog {
 
     /// Records a message. `looks` means that a person must look at the entry. `post` is the
     /// message, if it can be updated. Returns an entry whose record was removed to make room.
-    pub fn record(&mut self, sent: &Outgoing, looks: bool, post: Option<PostRef>) -> Option<EntryId> {
+    pub fn record(
+        &mut self,
+        sent: &Outgoing,
+        looks: bool,
+        post: Option<PostRef>,
+    ) -> Option<EntryId> {
         self.noted += 1;
         let noted = self.noted;
         let sent_log = self.entries.entry(sent.entry.clone()).or_default();
@@ -113,10 +118,16 @@ impl SentLog {
             MessageKind::Ask => Some(Stage::Asked),
             MessageKind::Page => Some(Stage::Paged),
             MessageKind::Answered | MessageKind::AskedAgain => Some(Stage::Answered),
-            MessageKind::Over | MessageKind::Gone | MessageKind::Raise | MessageKind::Resolve => None,
+            MessageKind::Over | MessageKind::Gone | MessageKind::Raise | MessageKind::Resolve => {
+                None
+            }
         };
         match (stage, sent.kind) {
-            (Some(stage), _) => drop(sent_log.chats.insert(sent.channel, LastMessage { stage, step, post })),
+            (Some(stage), _) => drop(
+                sent_log
+                    .chats
+                    .insert(sent.channel, LastMessage { stage, step, post }),
+            ),
             (None, MessageKind::Raise) => sent_log.alarm = Some(Alarm { looks, step }),
             (None, MessageKind::Resolve) => sent_log.alarm = None,
             (None, _) => drop(sent_log.chats.remove(&sent.channel)),
@@ -127,7 +138,11 @@ impl SentLog {
         if self.entries.len() <= ENTRIES_MAX {
             return None;
         }
-        let oldest = self.entries.iter().min_by_key(|(_, sent_log)| sent_log.noted).map(|(id, _)| id.clone())?;
+        let oldest = self
+            .entries
+            .iter()
+            .min_by_key(|(_, sent_log)| sent_log.noted)
+            .map(|(id, _)| id.clone())?;
         self.entries.remove(&oldest);
         Some(oldest)
     }
@@ -135,8 +150,12 @@ impl SentLog {
     /// Removes records of channels that are no longer configured.
     pub fn retain_channels(&mut self, channels: &[Channel]) {
         for sent_log in self.entries.values_mut() {
-            sent_log.chats.retain(|channel, _| channels.contains(channel));
-            sent_log.alarm = sent_log.alarm.filter(|_| channels.contains(&Channel::PagerDuty));
+            sent_log
+                .chats
+                .retain(|channel, _| channels.contains(channel));
+            sent_log.alarm = sent_log
+                .alarm
+                .filter(|_| channels.contains(&Channel::PagerDuty));
         }
         self.entries.retain(|_, sent_log| !sent_log.is_empty());
     }
@@ -162,12 +181,17 @@ impl Store {
         let path = path.into();
         let damaged = |why: String| PortError::Damaged {
             what: path.display().to_string(),
-            why: format!("{why}; move it away to continue (messages about all open entries will be sent again)"),
+            why: format!(
+                "{why}; move it away to continue (messages about all open entries will be sent \
+                 again)"
+            ),
         };
         let sent_log = match File::open(&path) {
             Ok(file) => {
                 let mut bytes = Vec::new();
-                file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|e| unavailable(&path, &e))?;
+                file.take(FILE_BYTES_MAX + 1)
+                    .read_to_end(&mut bytes)
+                    .map_err(|e| unavailable(&path, &e))?;
                 if bytes.len() as u64 > FILE_BYTES_MAX {
                     return Err(damaged("it is larger than 16 MiB".to_owned()));
                 }
@@ -176,7 +200,10 @@ impl Store {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => SentLog::default(),
             Err(error) => return Err(unavailable(&path, &error)),
         };
-        Ok(Self { path, sent_log: Mutex::new(sent_log) })
+        Ok(Self {
+            path,
+            sent_log: Mutex::new(sent_log),
+        })
     }
 
     /// Reads the record.
@@ -193,8 +220,10 @@ impl Store {
         let mut sent_log = self.sent_log.lock().unwrap_or_else(PoisonError::into_inner);
         let result = edit(&mut sent_log);
         // Write while holding the lock, so that an older state cannot overwrite a newer one.
-        let bytes =
-            serde_json::to_vec(&*sent_log).map_err(|e| PortError::Damaged { what: self.path.display().to_string(), why: e.to_string() })?;
+        let bytes = serde_json::to_vec(&*sent_log).map_err(|e| PortError::Damaged {
+            what: self.path.display().to_string(),
+            why: e.to_string(),
+        })?;
         replace(&self.path, &bytes).map_err(|e| unavailable(&self.path, &e))?;
         Ok(result)
     }
@@ -203,8 +232,16 @@ impl Store {
     ///
     /// # Errors
     /// Same as [`Store::change`].
-    pub fn record(&self, sent: &Outgoing, entry: Option<&LedgerEntry>, post: Option<PostRef>) -> PortResult<()> {
-        let looks = entry.is_some_and(|e| super::decide::needs_person(e) && e.state != picket_core::ledger::EntryState::AwaitingApproval);
+    pub fn record(
+        &self,
+        sent: &Outgoing,
+        entry: Option<&LedgerEntry>,
+        post: Option<PostRef>,
+    ) -> PortResult<()> {
+        let looks = entry.is_some_and(|e| {
+            super::decide::needs_person(e)
+                && e.state != picket_core::ledger::EntryState::AwaitingApproval
+        });
         if let Some(forgotten) = self.change(|sent_log| sent_log.record(sent, looks, post))? {
             tracing::error!(entry = %forgotten, "too many open entries; dropped the record of messages sent for this one");
             metrics::counter!("picket_chatops_forgotten_total").increment(1);
@@ -214,7 +251,10 @@ impl Store {
 }
 
 fn unavailable(path: &Path, why: &std::io::Error) -> PortError {
-    PortError::Unavailable { what: path.display().to_string(), why: why.to_string() }
+    PortError::Unavailable {
+        what: path.display().to_string(),
+        why: why.to_string(),
+    }
 }
 
 /// Replaces a file atomically: after a crash, it has either the old or the new content.
@@ -224,5 +264,10 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(&new, path)?;
-    File::open(path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+    File::open(
+        path.parent()
+            .filter(|p| !p.as_os_str().is_empty())
+            .unwrap_or(Path::new(".")),
+    )?
+    .sync_all()
 }

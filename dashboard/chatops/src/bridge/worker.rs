@@ -38,7 +38,14 @@ pub struct Pauses {
 
 impl Default for Pauses {
     fn default() -> Self {
-        Self { down: RetryLimits { base_ms: 1000, cap_ms: 30_000, attempts: u32::MAX }, refused: Duration::from_secs(60) }
+        Self {
+            down: RetryLimits {
+                base_ms: 1000,
+                cap_ms: 30_000,
+                attempts: u32::MAX,
+            },
+            refused: Duration::from_secs(60),
+        }
     }
 }
 
@@ -72,41 +79,67 @@ impl<D: Deliver> Worker<D> {
                 Err(SendError::Refused(error)) => {
                     tracing::error!(channel, entry = %item.subject.id(), %error, "channel rejected an approval request or page; retrying");
                     self.queue.set_last_error(Some(error));
-                    self.queue.done(Some(Item { due: Some(Instant::now() + self.pauses.refused), ..item }));
+                    self.queue.done(Some(Item {
+                        due: Some(Instant::now() + self.pauses.refused),
+                        ..item
+                    }));
                 }
                 Err(SendError::Down(error)) => {
                     failures = failures.saturating_add(1);
                     tracing::warn!(channel, entry = %item.subject.id(), %error, failures, "channel is down; retrying");
                     self.queue.set_last_error(Some(error.clone()));
                     self.queue.done(Some(item));
-                    tokio::time::sleep(Duration::from_millis(self.pause_ms(&error, failures))).await;
+                    tokio::time::sleep(Duration::from_millis(self.pause_ms(&error, failures)))
+                        .await;
                 }
             }
         }
     }
 
     fn pause_ms(&self, error: &PortError, failures: u32) -> u64 {
-        let own = self.pauses.down.wait_ms(failures, None, rand::random()).unwrap_or(self.pauses.down.cap_ms);
+        let own = self
+            .pauses
+            .down
+            .wait_ms(failures, None, rand::random())
+            .unwrap_or(self.pauses.down.cap_ms);
         match error {
-            PortError::Full { retry_after_ms, .. } => own.max((*retry_after_ms).min(RETRY_AFTER_MAX_MS)),
+            PortError::Full { retry_after_ms, .. } => {
+                own.max((*retry_after_ms).min(RETRY_AFTER_MAX_MS))
+            }
             _ => own,
         }
     }
 
     async fn send_due(&self, item: &Item) -> Result<(), SendError> {
         for _ in 0..MESSAGES_PER_ITEM_MAX {
-            let Some(next) = self.next(&item.subject) else { return Ok(()) };
-            let post = self
-                .store_of(&item.subject)
-                .read(|sent_log| sent_log.of(&next.entry).and_then(|s| s.last_message(next.channel)?.post.clone()));
-            let sent = self.deliver.send(next.kind, &item.subject, item.stop_epoch, post.as_ref()).await;
+            let Some(next) = self.next(&item.subject) else {
+                return Ok(());
+            };
+            let post = self.store_of(&item.subject).read(|sent_log| {
+                sent_log
+                    .of(&next.entry)
+                    .and_then(|s| s.last_message(next.channel)?.post.clone())
+            });
+            let sent = self
+                .deliver
+                .send(next.kind, &item.subject, item.stop_epoch, post.as_ref())
+                .await;
             let (result, post) = match sent {
                 Ok(post) => ("sent", post),
-                Err(error @ (PortError::Unavailable { .. } | PortError::Full { .. } | PortError::Timeout { .. })) => {
+                Err(
+                    error @ (PortError::Unavailable { .. }
+                    | PortError::Full { .. }
+                    | PortError::Timeout { .. }),
+                ) => {
                     self.count(next.kind, "down");
                     return Err(SendError::Down(error));
                 }
-                Err(error) if matches!(next.kind, MessageKind::Ask | MessageKind::Page | MessageKind::Raise) => {
+                Err(error)
+                    if matches!(
+                        next.kind,
+                        MessageKind::Ask | MessageKind::Page | MessageKind::Raise
+                    ) =>
+                {
                     self.count(next.kind, "refused");
                     return Err(SendError::Refused(error));
                 }
@@ -123,15 +156,27 @@ impl<D: Deliver> Worker<D> {
     }
 
     fn next(&self, subject: &Subject) -> Option<Outgoing> {
-        let all = self.store_of(subject).read(|sent_log| subject.due(sent_log, (self.clock)()));
-        all.into_iter().find(|out| out.channel == self.queue.channel())
+        let all = self
+            .store_of(subject)
+            .read(|sent_log| subject.due(sent_log, (self.clock)()));
+        all.into_iter()
+            .find(|out| out.channel == self.queue.channel())
     }
 
     fn store_of(&self, subject: &Subject) -> &Store {
-        if matches!(subject, Subject::Part(_) | Subject::Problem(_)) { &self.parts } else { &self.store }
+        if matches!(subject, Subject::Part(_) | Subject::Problem(_)) {
+            &self.parts
+        } else {
+            &self.store
+        }
     }
 
-    fn record(&self, sent: &Outgoing, subject: &Subject, post: Option<crate::slack::client::PostRef>) {
+    fn record(
+        &self,
+        sent: &Outgoing,
+        subject: &Subject,
+        post: Option<crate::slack::client::PostRef>,
+    ) {
         let noted: PortResult<()> = self.store_of(subject).record(sent, subject.entry(), post);
         if let Err(error) = noted {
             tracing::error!(%error, "cannot record a sent message; a restart will send it again");

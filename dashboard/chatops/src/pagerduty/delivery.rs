@@ -27,15 +27,29 @@ impl PagerDutyDelivery {
     /// # Errors
     /// `Refused` if the key does not consist of 32 letters and digits, or if
     /// the address is invalid.
-    pub fn new(http: Http, url: &str, routing_key: Secret, dashboard: Dashboard, clock: Clock) -> PortResult<Self> {
+    pub fn new(
+        http: Http,
+        url: &str,
+        routing_key: Secret,
+        dashboard: Dashboard,
+        clock: Clock,
+    ) -> PortResult<Self> {
         let refused = |what: &str, why: String| PortError::refused(what, why);
         let url = parse_secure_url(url).map_err(|why| refused("pagerduty.url", why))?;
         let key = routing_key.expose();
         if key.len() != 32 || !key.bytes().all(|b| b.is_ascii_alphanumeric()) {
-            let why = "it is not the integration key of an Events API v2 integration (32 letters and digits)".to_owned();
+            let why = "it is not the integration key of an Events API v2 integration (32 letters \
+                       and digits)"
+                .to_owned();
             return Err(refused("pagerduty.routing_key_file", why));
         }
-        Ok(Self { http, url, routing_key, dashboard, clock })
+        Ok(Self {
+            http,
+            url,
+            routing_key,
+            dashboard,
+            clock,
+        })
     }
 }
 
@@ -44,17 +58,29 @@ impl Deliver for PagerDutyDelivery {
         Channel::PagerDuty
     }
 
-    async fn send(&self, kind: MessageKind, subject: &Subject, _: u64, _: Option<&PostRef>) -> PortResult<Option<PostRef>> {
+    async fn send(
+        &self,
+        kind: MessageKind,
+        subject: &Subject,
+        _: u64,
+        _: Option<&PostRef>,
+    ) -> PortResult<Option<PostRef>> {
         let what = "PagerDuty";
         let body = match (kind, subject) {
-            (MessageKind::Raise, Subject::Entry(entry)) => event::trigger(&self.routing_key, entry, &self.dashboard, (self.clock)()),
-            (MessageKind::Raise, Subject::Part(update)) => event::trigger_part(&self.routing_key, update, &self.dashboard, (self.clock)()),
+            (MessageKind::Raise, Subject::Entry(entry)) => {
+                event::trigger(&self.routing_key, entry, &self.dashboard, (self.clock)())
+            }
+            (MessageKind::Raise, Subject::Part(update)) => {
+                event::trigger_part(&self.routing_key, update, &self.dashboard, (self.clock)())
+            }
             (MessageKind::Raise, Subject::Problem(update)) => {
                 event::trigger_problem(&self.routing_key, update, &self.dashboard, (self.clock)())
             }
             (_, subject) => event::resolve(&self.routing_key, subject.id()),
         };
-        self.http.post(what, &self.url, None, &body, |reply| reply.by_status(what)).await?;
+        self.http
+            .post(what, &self.url, None, &body, |reply| reply.by_status(what))
+            .await?;
         Ok(None)
     }
 }

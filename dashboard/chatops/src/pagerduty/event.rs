@@ -35,15 +35,28 @@ pub const fn severity(of: Severity) -> &'static str {
 #[must_use]
 pub fn dedup_key(id: &EntryId) -> String {
     let key = format!("picket-{id}");
-    if key.len() <= KEY_MAX { key } else { format!("picket-{}", Digest::of(id.as_str().as_bytes())) }
+    if key.len() <= KEY_MAX {
+        key
+    } else {
+        format!("picket-{}", Digest::of(id.as_str().as_bytes()))
+    }
 }
 
 /// Builds an event that opens an alert or updates the open one.
 #[must_use]
-pub fn trigger(routing_key: &Secret, entry: &LedgerEntry, dashboard: &Dashboard, now: Timestamp) -> Value {
+pub fn trigger(
+    routing_key: &Secret,
+    entry: &LedgerEntry,
+    dashboard: &Dashboard,
+    now: Timestamp,
+) -> Value {
     let summary = Summary::of(MessageKind::Raise, entry, now);
     let service = &entry.work.action().service;
-    let mut details: Map<String, Value> = summary.facts.iter().map(|(label, value)| ((*label).to_owned(), value.clone().into())).collect();
+    let mut details: Map<String, Value> = summary
+        .facts
+        .iter()
+        .map(|(label, value)| ((*label).to_owned(), value.clone().into()))
+        .collect();
     details.insert("Why".to_owned(), summary.body.into());
     details.insert("Entry".to_owned(), summary.footer.into());
     details.insert("Act".to_owned(), describe_action(entry).into());
@@ -72,7 +85,12 @@ pub fn trigger(routing_key: &Secret, entry: &LedgerEntry, dashboard: &Dashboard,
 
 /// Builds an event that opens an alert for a component with a problem.
 #[must_use]
-pub fn trigger_part(routing_key: &Secret, update: &PartUpdate, dashboard: &Dashboard, now: Timestamp) -> Value {
+pub fn trigger_part(
+    routing_key: &Secret,
+    update: &PartUpdate,
+    dashboard: &Dashboard,
+    now: Timestamp,
+) -> Value {
     let payload = json!({
         "source": "picket",
         "severity": severity(Severity::Two),
@@ -80,13 +98,26 @@ pub fn trigger_part(routing_key: &Secret, update: &PartUpdate, dashboard: &Dashb
         "component": clean(&update.state.part.to_string(), 120),
         "class": "silent_part",
     });
-    let link = dashboard.parts().map(|url| (url, "The parts on picket's dashboard"));
-    trigger_state(routing_key, &update.id, Summary::part(&update.state), payload, link)
+    let link = dashboard
+        .parts()
+        .map(|url| (url, "The parts on picket's dashboard"));
+    trigger_state(
+        routing_key,
+        &update.id,
+        Summary::part(&update.state),
+        payload,
+        link,
+    )
 }
 
 /// Builds an event that opens an alert for a workload that is broken.
 #[must_use]
-pub fn trigger_problem(routing_key: &Secret, update: &ProblemUpdate, dashboard: &Dashboard, now: Timestamp) -> Value {
+pub fn trigger_problem(
+    routing_key: &Secret,
+    update: &ProblemUpdate,
+    dashboard: &Dashboard,
+    now: Timestamp,
+) -> Value {
     let workload = &update.problem.workload;
     let payload = json!({
         "source": clean(workload.cluster.as_str(), 120),
@@ -96,12 +127,30 @@ pub fn trigger_problem(routing_key: &Secret, update: &ProblemUpdate, dashboard: 
         "group": clean(&workload.namespace, 120),
         "class": "broken_workload",
     });
-    let link = dashboard.incident(&update.problem.incident).map(|url| (url, "The incident on picket's dashboard"));
-    trigger_state(routing_key, &update.id, Summary::problem(&update.problem), payload, link)
+    let link = dashboard
+        .incident(&update.problem.incident)
+        .map(|url| (url, "The incident on picket's dashboard"));
+    trigger_state(
+        routing_key,
+        &update.id,
+        Summary::problem(&update.problem),
+        payload,
+        link,
+    )
 }
 
-fn trigger_state(routing_key: &Secret, id: &EntryId, summary: Summary, mut payload: Value, link: Option<(String, &str)>) -> Value {
-    let mut details: Map<String, Value> = summary.facts.into_iter().map(|(label, value)| (label.to_owned(), value.into())).collect();
+fn trigger_state(
+    routing_key: &Secret,
+    id: &EntryId,
+    summary: Summary,
+    mut payload: Value,
+    link: Option<(String, &str)>,
+) -> Value {
+    let mut details: Map<String, Value> = summary
+        .facts
+        .into_iter()
+        .map(|(label, value)| (label.to_owned(), value.into()))
+        .collect();
     details.insert("Why".to_owned(), summary.body.into());
     payload["summary"] = clean(&summary.title, SUMMARY_MAX).into();
     payload["custom_details"] = details.into();
@@ -131,7 +180,13 @@ mod tests {
 
     #[test]
     fn maps_severities() {
-        let all = [Severity::One, Severity::Two, Severity::Three, Severity::Four].map(severity);
+        let all = [
+            Severity::One,
+            Severity::Two,
+            Severity::Three,
+            Severity::Four,
+        ]
+        .map(severity);
         assert_eq!(all, ["critical", "error", "warning", "info"]);
     }
 

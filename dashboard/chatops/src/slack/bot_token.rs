@@ -27,7 +27,9 @@ impl BotToken {
     pub fn in_place_of(&self, refused: &Secret) -> Option<Secret> {
         match self {
             Self::Fixed(_) => None,
-            Self::File(file) => file.in_place_of(refused.expose()).map(|token| Secret::new(&*token)),
+            Self::File(file) => file
+                .in_place_of(refused.expose())
+                .map(|token| Secret::new(&*token)),
         }
     }
 }

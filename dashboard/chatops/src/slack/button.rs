@@ -1,5 +1,5 @@
-//! The value of a button: the question that it answers, signed with Picket's own key. The signature prevents forged buttons, and a
-//! button expires with its question.
+//! The value of a button: the question that it answers, signed with Picket's own key. The signature
+//! prevents forged buttons, and a button expires with its question.
 
 use picket_core::action::Digest;
 use picket_core::ids::EntryId;
@@ -22,7 +22,8 @@ const DOMAIN: &[u8] = b"picket chatops button 1";
 pub enum Verb {
     Approve,
     Deny,
-    /// Silences the alerts of an incident. The question then contains the incident's id instead of an entry's.
+    /// Silences the alerts of an incident. The question then contains the incident's id instead of
+    /// an entry's.
     Silence,
 }
 
@@ -50,7 +51,9 @@ impl Verb {
     /// Parses an `action_id`.
     #[must_use]
     pub fn of_action(id: &str) -> Option<Self> {
-        [Self::Approve, Self::Deny, Self::Silence].into_iter().find(|verb| verb.action_id() == id)
+        [Self::Approve, Self::Deny, Self::Silence]
+            .into_iter()
+            .find(|verb| verb.action_id() == id)
     }
 }
 
@@ -115,15 +118,19 @@ impl ButtonKey {
     /// `Unavailable` if the file cannot be read or created, `Damaged` if it
     /// does not contain 32 bytes.
     pub fn read_or_create(path: &Path, random: &[u8; 32]) -> PortResult<Self> {
-        let unavailable =
-            |e: std::io::Error| PortError::Unavailable { what: format!("the button key {}", path.display()), why: e.to_string() };
+        let unavailable = |e: std::io::Error| PortError::Unavailable {
+            what: format!("the button key {}", path.display()),
+            why: e.to_string(),
+        };
         match std::fs::File::open(path) {
             Ok(file) => {
                 let mut bytes = Vec::new();
                 file.take(33).read_to_end(&mut bytes).map_err(unavailable)?;
                 let bytes: [u8; 32] = bytes.try_into().map_err(|_| PortError::Damaged {
                     what: format!("the button key {}", path.display()),
-                    why: "it is not 32 bytes long; delete it to generate a new key (buttons already posted will stop working)".to_owned(),
+                    why: "it is not 32 bytes long; delete it to generate a new key (buttons \
+                          already posted will stop working)"
+                        .to_owned(),
                 })?;
                 Ok(Self::new(&bytes))
             }
@@ -138,9 +145,22 @@ impl ButtonKey {
     /// Returns the signed `value` of a button, or `None` if it would be too long for Slack.
     #[must_use]
     pub fn sign(&self, verb: Verb, question: &Question) -> Option<String> {
-        let Question { entry, digest, stop_epoch, expires } = question.clone();
+        let Question {
+            entry,
+            digest,
+            stop_epoch,
+            expires,
+        } = question.clone();
         let mac = hex::encode(hmac::sign(&self.0, &signed_bytes(verb, question)));
-        let value = serde_json::to_string(&Value { v: 1, entry, digest, stop: stop_epoch, exp: expires.0, mac }).ok()?;
+        let value = serde_json::to_string(&Value {
+            v: 1,
+            entry,
+            digest,
+            stop: stop_epoch,
+            exp: expires.0,
+            mac,
+        })
+        .ok()?;
         (crate::text::units(&value) <= VALUE_UNITS_MAX).then_some(value)
     }
 
@@ -149,7 +169,12 @@ impl ButtonKey {
     /// # Errors
     /// Returns an error if the value was not signed with this key or the question has expired. The
     /// signature is checked first.
-    pub fn verify(&self, verb: Verb, value: &str, now: Timestamp) -> Result<Question, ButtonRefused> {
+    pub fn verify(
+        &self,
+        verb: Verb,
+        value: &str,
+        now: Timestamp,
+    ) -> Result<Question, ButtonRefused> {
         if value.len() > 2 * VALUE_UNITS_MAX {
             return Err(ButtonRefused::Malformed);
         }
@@ -158,23 +183,56 @@ impl ButtonKey {
         if value.v != 1 || hex::decode_to_slice(&value.mac, &mut tag).is_err() {
             return Err(ButtonRefused::Malformed);
         }
-        let question = Question { entry: value.entry, digest: value.digest, stop_epoch: value.stop, expires: Timestamp(value.exp) };
-        hmac::verify(&self.0, &signed_bytes(verb, &question), &tag).map_err(|_| ButtonRefused::Forged)?;
-        if now > question.expires { Err(ButtonRefused::Expired) } else { Ok(question) }
+        let question = Question {
+            entry: value.entry,
+            digest: value.digest,
+            stop_epoch: value.stop,
+            expires: Timestamp(value.exp),
+        };
+        hmac::verify(&self.0, &signed_bytes(verb, &question), &tag)
+            .map_err(|_| ButtonRefused::Forged)?;
+        if now > question.expires {
+            Err(ButtonRefused::Expired)
+        } else {
+            Ok(question)
+        }
     }
 }
 
 /// Encodes each part with its length, so that different questions never produce the same bytes.
 fn signed_bytes(verb: Verb, question: &Question) -> Vec<u8> {
-    let (stop, expires) = (question.stop_epoch.to_be_bytes(), question.expires.0.to_be_bytes());
-    let parts = [DOMAIN, verb.as_str().as_bytes(), question.entry.0.as_bytes(), question.digest.0.as_bytes(), &stop, &expires];
-    parts.iter().flat_map(|part| (part.len() as u64).to_be_bytes().into_iter().chain(part.iter().copied())).collect()
+    let (stop, expires) = (
+        question.stop_epoch.to_be_bytes(),
+        question.expires.0.to_be_bytes(),
+    );
+    let parts = [
+        DOMAIN,
+        verb.as_str().as_bytes(),
+        question.entry.0.as_bytes(),
+        question.digest.0.as_bytes(),
+        &stop,
+        &expires,
+    ];
+    parts
+        .iter()
+        .flat_map(|part| {
+            (part.len() as u64)
+                .to_be_bytes()
+                .into_iter()
+                .chain(part.iter().copied())
+        })
+        .collect()
 }
 
 fn write_private(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     use std::os::unix::fs::OpenOptionsExt as _;
     let new = path.with_extension("new");
-    let mut file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+    let mut file = std::fs::OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&new)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     std::fs::rename(new, path)
@@ -186,15 +244,26 @@ mod tests {
     use proptest::prelude::*;
 
     fn question() -> Question {
-        Question { entry: "act-7".into(), digest: Digest::of(b"work"), stop_epoch: 3, expires: Timestamp(1000) }
+        Question {
+            entry: "act-7".into(),
+            digest: Digest::of(b"work"),
+            stop_epoch: 3,
+            expires: Timestamp(1000),
+        }
     }
 
     #[test]
     fn button_is_valid_until_expiry() {
         let key = ButtonKey::new(&[7; 32]);
         let value = key.sign(Verb::Approve, &question()).unwrap();
-        assert_eq!(key.verify(Verb::Approve, &value, Timestamp(1000)), Ok(question()));
-        assert_eq!(key.verify(Verb::Approve, &value, Timestamp(1001)), Err(ButtonRefused::Expired));
+        assert_eq!(
+            key.verify(Verb::Approve, &value, Timestamp(1000)),
+            Ok(question())
+        );
+        assert_eq!(
+            key.verify(Verb::Approve, &value, Timestamp(1001)),
+            Err(ButtonRefused::Expired)
+        );
         assert_eq!(format!("{key:?}"), "ButtonKey(hidden)");
     }
 
@@ -211,16 +280,29 @@ mod tests {
         ];
         for altered in altered {
             assert_ne!(altered, value);
-            assert_eq!(key.verify(Verb::Deny, &altered, Timestamp(0)), Err(ButtonRefused::Forged), "{altered}");
+            assert_eq!(
+                key.verify(Verb::Deny, &altered, Timestamp(0)),
+                Err(ButtonRefused::Forged),
+                "{altered}"
+            );
         }
         // The value of a "deny" button must not work as an approval.
-        assert_eq!(key.verify(Verb::Approve, &value, Timestamp(0)), Err(ButtonRefused::Forged));
-        assert_eq!(ButtonKey::new(&[8; 32]).verify(Verb::Deny, &value, Timestamp(0)), Err(ButtonRefused::Forged));
+        assert_eq!(
+            key.verify(Verb::Approve, &value, Timestamp(0)),
+            Err(ButtonRefused::Forged)
+        );
+        assert_eq!(
+            ButtonKey::new(&[8; 32]).verify(Verb::Deny, &value, Timestamp(0)),
+            Err(ButtonRefused::Forged)
+        );
     }
 
     #[test]
     fn overlong_id_gets_no_button() {
-        let long = Question { entry: "a".repeat(2000).into(), ..question() };
+        let long = Question {
+            entry: "a".repeat(2000).into(),
+            ..question()
+        };
         assert_eq!(ButtonKey::new(&[7; 32]).sign(Verb::Deny, &long), None);
     }
 
@@ -229,12 +311,21 @@ mod tests {
         use std::os::unix::fs::PermissionsExt as _;
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("button.key");
-        let value = ButtonKey::read_or_create(&path, &[1; 32]).unwrap().sign(Verb::Approve, &question()).unwrap();
+        let value = ButtonKey::read_or_create(&path, &[1; 32])
+            .unwrap()
+            .sign(Verb::Approve, &question())
+            .unwrap();
         let again = ButtonKey::read_or_create(&path, &[2; 32]).unwrap();
         assert!(again.verify(Verb::Approve, &value, Timestamp(0)).is_ok());
-        assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(
+            std::fs::metadata(&path).unwrap().permissions().mode() & 0o777,
+            0o600
+        );
         std::fs::write(&path, b"short").unwrap();
-        assert!(matches!(ButtonKey::read_or_create(&path, &[2; 32]), Err(PortError::Damaged { .. })));
+        assert!(matches!(
+            ButtonKey::read_or_create(&path, &[2; 32]),
+            Err(PortError::Damaged { .. })
+        ));
     }
 
     proptest! {

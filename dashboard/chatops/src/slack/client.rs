@@ -40,9 +40,11 @@ impl fmt::Debug for Transport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Webhook(_) => f.write_str("Webhook(hidden)"),
-            Self::Bot { channel, api, .. } => {
-                f.debug_struct("Bot").field("channel", channel).field("api", &api.as_str()).finish_non_exhaustive()
-            }
+            Self::Bot { channel, api, .. } => f
+                .debug_struct("Bot")
+                .field("channel", channel)
+                .field("api", &api.as_str())
+                .finish_non_exhaustive(),
         }
     }
 }
@@ -53,7 +55,9 @@ impl Transport {
     /// # Errors
     /// `Refused` if the address is invalid.
     pub fn webhook(address: &Secret) -> PortResult<Self> {
-        parse_secure_url(address.expose()).map(Self::Webhook).map_err(|why| PortError::refused("slack.webhook", why))
+        parse_secure_url(address.expose())
+            .map(Self::Webhook)
+            .map_err(|why| PortError::refused("slack.webhook", why))
     }
 
     /// Posts as a bot.
@@ -62,7 +66,11 @@ impl Transport {
     /// `Refused` if the address of the Web API is invalid.
     pub fn bot(token: impl Into<BotToken>, channel: &str, api: &str) -> PortResult<Self> {
         let api = parse_secure_url(api).map_err(|why| PortError::refused("slack.api_url", why))?;
-        Ok(Self::Bot { token: token.into(), channel: channel.to_owned(), api })
+        Ok(Self::Bot {
+            token: token.into(),
+            channel: channel.to_owned(),
+            api,
+        })
     }
 }
 
@@ -82,10 +90,21 @@ struct ApiResponse {
 }
 
 /// Errors of the Web API after which a retry may succeed.
-const TRANSIENT_ERRORS: &[&str] =
-    &["ratelimited", "rate_limited", "internal_error", "fatal_error", "service_unavailable", "request_timeout"];
+const TRANSIENT_ERRORS: &[&str] = &[
+    "ratelimited",
+    "rate_limited",
+    "internal_error",
+    "fatal_error",
+    "service_unavailable",
+    "request_timeout",
+];
 /// Errors that mean that a message can no longer be updated. A new one is posted instead.
-const NOT_EDITABLE_ERRORS: &[&str] = &["message_not_found", "cant_update_message", "edit_window_closed", "channel_not_found"];
+const NOT_EDITABLE_ERRORS: &[&str] = &[
+    "message_not_found",
+    "cant_update_message",
+    "edit_window_closed",
+    "channel_not_found",
+];
 
 impl SlackClient {
     #[must_use]
@@ -101,12 +120,21 @@ impl SlackClient {
         match &self.transport {
             Transport::Webhook(url) => {
                 let what = "Slack's incoming webhook";
-                self.http.post(what, url, None, &message.to_post(None), |reply| reply.by_status(what)).await?;
+                self.http
+                    .post(what, url, None, &message.to_post(None), |reply| {
+                        reply.by_status(what)
+                    })
+                    .await?;
                 Ok(None)
             }
             Transport::Bot { channel, .. } => {
-                let response = self.call("chat.postMessage", &message.to_post(Some(channel))).await?;
-                Ok(response.channel.zip(response.ts).map(|(channel, ts)| PostRef { channel, ts }))
+                let response = self
+                    .call("chat.postMessage", &message.to_post(Some(channel)))
+                    .await?;
+                Ok(response
+                    .channel
+                    .zip(response.ts)
+                    .map(|(channel, ts)| PostRef { channel, ts }))
             }
         }
     }
@@ -118,7 +146,10 @@ impl SlackClient {
     pub async fn update(&self, post: &PostRef, message: &Message) -> PortResult<()> {
         match &self.transport {
             Transport::Webhook(_) => self.post(message).await.map(drop),
-            Transport::Bot { .. } => self.call("chat.update", &message.to_update(&post.channel, &post.ts)).await.map(drop),
+            Transport::Bot { .. } => self
+                .call("chat.update", &message.to_update(&post.channel, &post.ts))
+                .await
+                .map(drop),
         }
     }
 
@@ -137,14 +168,26 @@ impl SlackClient {
     /// # Errors
     /// Same as [`SlackClient::post`].
     pub async fn read(&self, method: &str, query: &[(&str, &str)]) -> PortResult<Value> {
-        let Transport::Bot { token, api, .. } = &self.transport else { return Err(no_bot(method)) };
+        let Transport::Bot { token, api, .. } = &self.transport else {
+            return Err(no_bot(method));
+        };
         let what = format!("Slack's {method}");
-        let mut url = api.join(method).map_err(|e| PortError::refused(what.clone(), e.to_string()))?;
+        let mut url = api
+            .join(method)
+            .map_err(|e| PortError::refused(what.clone(), e.to_string()))?;
         if !query.is_empty() {
             url.query_pairs_mut().extend_pairs(query);
         }
-        let reply = self.http.get(&what, &url, Some(&token.current()), |reply| classify(method, &what, reply)).await?;
-        serde_json::from_slice(&reply.body).map_err(|e| PortError::Unavailable { what, why: e.to_string() })
+        let reply = self
+            .http
+            .get(&what, &url, Some(&token.current()), |reply| {
+                classify(method, &what, reply)
+            })
+            .await?;
+        serde_json::from_slice(&reply.body).map_err(|e| PortError::Unavailable {
+            what,
+            why: e.to_string(),
+        })
     }
 
     /// Responds to a button press.
@@ -153,22 +196,42 @@ impl SlackClient {
     /// Same as [`Http::post`].
     pub async fn respond(&self, to: &ResponseUrl, body: &Value) -> PortResult<()> {
         let what = "Slack's response_url";
-        self.http.post(what, to.url(), None, body, |reply| reply.by_status(what)).await.map(drop)
+        self.http
+            .post(what, to.url(), None, body, |reply| reply.by_status(what))
+            .await
+            .map(drop)
     }
 
     async fn call(&self, method: &str, body: &Value) -> PortResult<ApiResponse> {
-        let Transport::Bot { token, api, .. } = &self.transport else { return Err(no_bot(method)) };
+        let Transport::Bot { token, api, .. } = &self.transport else {
+            return Err(no_bot(method));
+        };
         let what = format!("Slack's {method}");
-        let url = api.join(method).map_err(|e| PortError::refused(what.clone(), e.to_string()))?;
+        let url = api
+            .join(method)
+            .map_err(|e| PortError::refused(what.clone(), e.to_string()))?;
         let shown = token.current();
-        let mut posted = self.http.post(&what, &url, Some(&shown), body, |reply| classify(method, &what, reply)).await;
+        let mut posted = self
+            .http
+            .post(&what, &url, Some(&shown), body, |reply| {
+                classify(method, &what, reply)
+            })
+            .await;
         // The message was not posted. Retry if the token has been renewed in the meantime.
         if matches!(posted, Err(PortError::Refused { .. }))
             && let Some(renewed) = token.in_place_of(&shown)
         {
-            posted = self.http.post(&what, &url, Some(&renewed), body, |reply| classify(method, &what, reply)).await;
+            posted = self
+                .http
+                .post(&what, &url, Some(&renewed), body, |reply| {
+                    classify(method, &what, reply)
+                })
+                .await;
         }
-        serde_json::from_slice(&posted?.body).map_err(|_| PortError::Unavailable { what, why: "the response is not JSON".to_owned() })
+        serde_json::from_slice(&posted?.body).map_err(|_| PortError::Unavailable {
+            what,
+            why: "the response is not JSON".to_owned(),
+        })
     }
 }
 
@@ -190,7 +253,9 @@ fn classify(method: &str, what: &str, reply: &Reply) -> Disposition {
             if TRANSIENT_ERRORS.contains(&error.as_str()) {
                 Disposition::Retry(error)
             } else if NOT_EDITABLE_ERRORS.contains(&error.as_str()) && method == "chat.update" {
-                Disposition::Fail(PortError::NotFound { what: format!("the message ({error})") })
+                Disposition::Fail(PortError::NotFound {
+                    what: format!("the message ({error})"),
+                })
             } else {
                 let why = format!("{error}; check the app's scopes, channel and token");
                 Disposition::Fail(PortError::refused(what, why))

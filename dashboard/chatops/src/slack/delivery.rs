@@ -24,10 +24,21 @@ impl Deliver for SlackDelivery {
         Channel::Slack
     }
 
-    async fn send(&self, kind: MessageKind, subject: &Subject, stop_epoch: u64, post: Option<&PostRef>) -> PortResult<Option<PostRef>> {
+    async fn send(
+        &self,
+        kind: MessageKind,
+        subject: &Subject,
+        stop_epoch: u64,
+        post: Option<&PostRef>,
+    ) -> PortResult<Option<PostRef>> {
         let message = match subject {
             Subject::Entry(entry) => {
-                let context = MessageContext { key: self.key.as_ref(), dashboard: &self.dashboard, stop_epoch, now: (self.clock)() };
+                let context = MessageContext {
+                    key: self.key.as_ref(),
+                    dashboard: &self.dashboard,
+                    stop_epoch,
+                    now: (self.clock)(),
+                };
                 message::message(kind, entry, context)
             }
             Subject::Gone(id) => message::gone(id, &self.dashboard),
@@ -36,7 +47,8 @@ impl Deliver for SlackDelivery {
         };
         // Post questions and pages as new messages, because Slack notifies people only of those.
         // All other changes update the existing message.
-        let Some(post) = post.filter(|_| !matches!(kind, MessageKind::Ask | MessageKind::Page)) else {
+        let Some(post) = post.filter(|_| !matches!(kind, MessageKind::Ask | MessageKind::Page))
+        else {
             return self.client.post(&message).await;
         };
         match self.client.update(post, &message).await {

@@ -57,8 +57,8 @@ pub struct UnverifiedPress {
     pressed_at: Timestamp,
 }
 
-/// A press of a button that Picket created and whose question is open. Only [`UnverifiedPress::verify`]
-/// creates values of this type.
+/// A press of a button that Picket created and whose question is open. Only
+/// [`UnverifiedPress::verify`] creates values of this type.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Press {
     /// The account that pressed the button, as signed by Slack.
@@ -90,11 +90,43 @@ impl UnverifiedPress {
     /// # Errors
     /// Returns an error if the button was altered, was not signed with this key, or has expired.
     pub fn verify(self, key: &ButtonKey, now: Timestamp) -> Result<Press, ButtonRefused> {
-        let Question { entry, digest, stop_epoch, expires } = key.verify(self.verb, &self.value, now)?;
-        let once = [self.action_ts.as_str(), self.user.as_str(), self.verb.as_str(), entry.as_str(), digest.0.as_str()].join("|");
-        let request_id = RequestId(format!("slack-{}-{}", self.verb.as_str(), &Digest::of(once.as_bytes()).0[..32]));
-        let Self { user, response_url, verb, pressed_at, .. } = self;
-        Ok(Press { user, verb, entry, digest, stop_epoch, expires, response_url, pressed_at, request_id })
+        let Question {
+            entry,
+            digest,
+            stop_epoch,
+            expires,
+        } = key.verify(self.verb, &self.value, now)?;
+        let once = [
+            self.action_ts.as_str(),
+            self.user.as_str(),
+            self.verb.as_str(),
+            entry.as_str(),
+            digest.0.as_str(),
+        ]
+        .join("|");
+        let request_id = RequestId(format!(
+            "slack-{}-{}",
+            self.verb.as_str(),
+            &Digest::of(once.as_bytes()).0[..32]
+        ));
+        let Self {
+            user,
+            response_url,
+            verb,
+            pressed_at,
+            ..
+        } = self;
+        Ok(Press {
+            user,
+            verb,
+            entry,
+            digest,
+            stop_epoch,
+            expires,
+            response_url,
+            pressed_at,
+            request_id,
+        })
     }
 }
 
@@ -125,8 +157,8 @@ struct Action {
 /// Parses the body of a request with a valid signature.
 ///
 /// # Errors
-/// Returns [`PayloadError`] if the payload does not match the documentation, is from another workspace
-/// or app, or names a response address outside Slack.
+/// Returns [`PayloadError`] if the payload does not match the documentation, is from another
+/// workspace or app, or names a response address outside Slack.
 pub fn read(body: &[u8], expected: &AllowedSource) -> Result<Interaction, PayloadError> {
     let malformed = |why: &str| PayloadError::Malformed(why.to_owned());
     let payload = {
@@ -138,9 +170,15 @@ pub fn read(body: &[u8], expected: &AllowedSource) -> Result<Interaction, Payloa
         first
     };
     // The parser's message may quote the payload, so report only the position.
-    let payload: Payload = serde_json::from_str(&payload)
-        .map_err(|e| PayloadError::Malformed(format!("not the JSON of an interaction (column {})", e.column())))?;
-    let is = |wanted: &Option<String>, got: Option<&str>| wanted.as_deref().is_none_or(|wanted| got == Some(wanted));
+    let payload: Payload = serde_json::from_str(&payload).map_err(|e| {
+        PayloadError::Malformed(format!(
+            "not the JSON of an interaction (column {})",
+            e.column()
+        ))
+    })?;
+    let is = |wanted: &Option<String>, got: Option<&str>| {
+        wanted.as_deref().is_none_or(|wanted| got == Some(wanted))
+    };
     if !is(&expected.team, payload.team.as_ref().map(|t| t.id.as_str())) {
         return Err(PayloadError::Foreign("workspace"));
     }
@@ -150,25 +188,49 @@ pub fn read(body: &[u8], expected: &AllowedSource) -> Result<Interaction, Payloa
     if payload.kind != "block_actions" {
         return Ok(Interaction::Other);
     }
-    let [action] = payload.actions.as_slice() else { return Err(malformed("not exactly one action")) };
+    let [action] = payload.actions.as_slice() else {
+        return Err(malformed("not exactly one action"));
+    };
     if action.action_id == OPEN_ACTION_ID {
         return Ok(Interaction::Other);
     }
     let verb = Verb::of_action(&action.action_id).ok_or_else(|| malformed("unknown action"))?;
     let user = payload.user.ok_or_else(|| malformed("no user"))?;
-    let user = SlackUser::new(&user.id).map_err(|why| PayloadError::Malformed(format!("the user {why}")))?;
-    let response_url = payload.response_url.ok_or_else(|| malformed("no response_url"))?;
-    let response_url = expected.origin.check(&response_url).map_err(PayloadError::Malformed)?;
-    let value = action.value.clone().ok_or_else(|| malformed("a button without a value"))?;
-    let action_ts = action.action_ts.clone().ok_or_else(|| malformed("no action_ts"))?;
-    let pressed_at = timestamp(&action_ts).ok_or_else(|| malformed("action_ts is not a timestamp"))?;
-    Ok(Interaction::Press(Box::new(UnverifiedPress { user, response_url, verb, value, action_ts, pressed_at })))
+    let user = SlackUser::new(&user.id)
+        .map_err(|why| PayloadError::Malformed(format!("the user {why}")))?;
+    let response_url = payload
+        .response_url
+        .ok_or_else(|| malformed("no response_url"))?;
+    let response_url = expected
+        .origin
+        .check(&response_url)
+        .map_err(PayloadError::Malformed)?;
+    let value = action
+        .value
+        .clone()
+        .ok_or_else(|| malformed("a button without a value"))?;
+    let action_ts = action
+        .action_ts
+        .clone()
+        .ok_or_else(|| malformed("no action_ts"))?;
+    let pressed_at =
+        timestamp(&action_ts).ok_or_else(|| malformed("action_ts is not a timestamp"))?;
+    Ok(Interaction::Press(Box::new(UnverifiedPress {
+        user,
+        response_url,
+        verb,
+        value,
+        action_ts,
+        pressed_at,
+    })))
 }
 
 /// Parses a Slack timestamp such as `1548426417.840180`: seconds and a fraction.
 fn timestamp(text: &str) -> Option<Timestamp> {
     let (s, fraction) = text.split_once('.').unwrap_or((text, "0"));
-    let digits = |t: &str, max: usize| !t.is_empty() && t.len() <= max && t.bytes().all(|b| b.is_ascii_digit());
+    let digits = |t: &str, max: usize| {
+        !t.is_empty() && t.len() <= max && t.bytes().all(|b| b.is_ascii_digit())
+    };
     if !digits(s, 12) || !digits(fraction, 9) {
         return None;
     }
@@ -195,7 +257,12 @@ mod tests {
     }
 
     fn question() -> Question {
-        Question { entry: "act-7".into(), digest: Digest::of(b"work"), stop_epoch: 3, expires: Timestamp(1000) }
+        Question {
+            entry: "act-7".into(),
+            digest: Digest::of(b"work"),
+            stop_epoch: 3,
+            expires: Timestamp(1000),
+        }
     }
 
     fn payload() -> Value {
@@ -212,7 +279,10 @@ mod tests {
     }
 
     fn form(payload: &Value) -> Vec<u8> {
-        form_urlencoded::Serializer::new(String::new()).append_pair("payload", &payload.to_string()).finish().into_bytes()
+        form_urlencoded::Serializer::new(String::new())
+            .append_pair("payload", &payload.to_string())
+            .finish()
+            .into_bytes()
     }
 
     fn with(pointer: &str, value: Value) -> Result<Interaction, PayloadError> {
@@ -231,8 +301,18 @@ mod tests {
     #[test]
     fn parses_press() {
         let press = pressed().verify(&key(), Timestamp(0)).unwrap();
-        assert_eq!((press.user.as_str(), press.verb, press.stop_epoch), ("U1AB", Verb::Approve, 3));
-        assert_eq!((press.entry, press.digest, press.pressed_at), ("act-7".into(), Digest::of(b"work"), Timestamp(1_548_426_417_840)));
+        assert_eq!(
+            (press.user.as_str(), press.verb, press.stop_epoch),
+            ("U1AB", Verb::Approve, 3)
+        );
+        assert_eq!(
+            (press.entry, press.digest, press.pressed_at),
+            (
+                "act-7".into(),
+                Digest::of(b"work"),
+                Timestamp(1_548_426_417_840)
+            )
+        );
         assert!(press.request_id.0.starts_with("slack-approve-") && press.request_id.0.len() <= 64);
     }
 
@@ -240,19 +320,40 @@ mod tests {
     fn request_id_identifies_press() {
         let id = |press: UnverifiedPress| press.verify(&key(), Timestamp(0)).unwrap().request_id;
         assert_eq!(id(pressed()), id(pressed()));
-        let Interaction::Press(later) = with("/actions/0/action_ts", json!("1548426417.840181")).unwrap() else { panic!() };
-        let Interaction::Press(other) = with("/user/id", json!("U2AB")).unwrap() else { panic!() };
+        let Interaction::Press(later) =
+            with("/actions/0/action_ts", json!("1548426417.840181")).unwrap()
+        else {
+            panic!()
+        };
+        let Interaction::Press(other) = with("/user/id", json!("U2AB")).unwrap() else {
+            panic!()
+        };
         assert_ne!(id(pressed()), id(*later));
         assert_ne!(id(pressed()), id(*other));
     }
 
     #[test]
     fn classifies_other_payloads() {
-        assert_eq!(with("/actions/0/action_id", json!(OPEN_ACTION_ID)), Ok(Interaction::Other));
-        assert_eq!(with("/type", json!("message_action")), Ok(Interaction::Other));
-        assert_eq!(with("/team/id", json!("T2AB")), Err(PayloadError::Foreign("workspace")));
-        assert_eq!(with("/team", Value::Null), Err(PayloadError::Foreign("workspace")));
-        assert_eq!(with("/api_app_id", json!("A2AB")), Err(PayloadError::Foreign("app")));
+        assert_eq!(
+            with("/actions/0/action_id", json!(OPEN_ACTION_ID)),
+            Ok(Interaction::Other)
+        );
+        assert_eq!(
+            with("/type", json!("message_action")),
+            Ok(Interaction::Other)
+        );
+        assert_eq!(
+            with("/team/id", json!("T2AB")),
+            Err(PayloadError::Foreign("workspace"))
+        );
+        assert_eq!(
+            with("/team", Value::Null),
+            Err(PayloadError::Foreign("workspace"))
+        );
+        assert_eq!(
+            with("/api_app_id", json!("A2AB")),
+            Err(PayloadError::Foreign("app"))
+        );
         for (pointer, value) in [
             ("/actions", json!([])),
             ("/actions/0/action_id", json!("other")),
@@ -263,10 +364,27 @@ mod tests {
             ("/response_url", json!("https://evil.example/")),
             ("/response_url", Value::Null),
         ] {
-            assert!(matches!(with(pointer, value.clone()), Err(PayloadError::Malformed(_))), "{pointer} {value}");
+            assert!(
+                matches!(
+                    with(pointer, value.clone()),
+                    Err(PayloadError::Malformed(_))
+                ),
+                "{pointer} {value}"
+            );
         }
-        for body in [&b""[..], b"payload=", b"payload=%7B", b"payload=[]", b"other=1", b"payload={}&payload={}", b"\xff\xfe"] {
-            assert!(matches!(read(body, &expected()), Err(PayloadError::Malformed(_))));
+        for body in [
+            &b""[..],
+            b"payload=",
+            b"payload=%7B",
+            b"payload=[]",
+            b"other=1",
+            b"payload={}&payload={}",
+            b"\xff\xfe",
+        ] {
+            assert!(matches!(
+                read(body, &expected()),
+                Err(PayloadError::Malformed(_))
+            ));
         }
     }
 

@@ -79,7 +79,11 @@ pub fn part(state: &PartState, dashboard: &Dashboard) -> Message {
 /// Builds the message for a workload that is broken or works again.
 #[must_use]
 pub fn problem(problem: &Problem, dashboard: &Dashboard) -> Message {
-    render_with_link(&Summary::problem(problem), Vec::new(), dashboard.incident(&problem.incident))
+    render_with_link(
+        &Summary::problem(problem),
+        Vec::new(),
+        dashboard.incident(&problem.incident),
+    )
 }
 
 /// Builds a message without buttons for an answer.
@@ -90,16 +94,30 @@ pub fn plain_message(summary: &Summary, link: Option<String>) -> Message {
 
 /// Builds the message that proposes a silence. Without a button, it names the command.
 #[must_use]
-pub fn silence(proposal: &Proposal, why: &str, button: Option<(&ButtonKey, &Question)>, link: Option<String>) -> Message {
+pub fn silence(
+    proposal: &Proposal,
+    why: &str,
+    button: Option<(&ButtonKey, &Question)>,
+    link: Option<String>,
+) -> Message {
     let alerts = proposal.alerts.len();
     let lasts = words::span(i64::from(proposal.minutes) * 60_000);
     let summary = Summary {
         title: clean(
-            &format!("Silence {alerts} alert{} of {} for {lasts}?", if alerts == 1 { "" } else { "s" }, proposal.service),
+            &format!(
+                "Silence {alerts} alert{} of {} for {lasts}?",
+                if alerts == 1 { "" } else { "s" },
+                proposal.service
+            ),
             HEADER_MAX,
         ),
         body: clean(why, SECTION_MAX),
-        facts: proposal.alert_lines().into_iter().map(|alert| ("Alert", alert)).take(FIELDS_MAX).collect(),
+        facts: proposal
+            .alert_lines()
+            .into_iter()
+            .map(|alert| ("Alert", alert))
+            .take(FIELDS_MAX)
+            .collect(),
         until: None,
         footer: format!(
             "To list and silence all of them from a terminal: `picket incident silence {}`",
@@ -117,10 +135,26 @@ pub fn silence(proposal: &Proposal, why: &str, button: Option<(&ButtonKey, &Ques
 #[must_use]
 pub fn silenced(proposal: &Proposal, by: &PersonName, link: Option<String>) -> Message {
     let lasts = words::span(i64::from(proposal.minutes) * 60_000);
-    let title = clean(&format!("Silenced for {lasts}: {}", proposal.service), HEADER_MAX);
-    let facts = vec![("By", format!("human:{by}")), ("Alerts", proposal.alerts.len().to_string())];
+    let title = clean(
+        &format!("Silenced for {lasts}: {}", proposal.service),
+        HEADER_MAX,
+    );
+    let facts = vec![
+        ("By", format!("human:{by}")),
+        ("Alerts", proposal.alerts.len().to_string()),
+    ];
     let footer = clean(&format!("incident {}", proposal.incident), CONTEXT_MAX);
-    render_with_link(&Summary { title, body: String::new(), facts, until: None, footer }, Vec::new(), link)
+    render_with_link(
+        &Summary {
+            title,
+            body: String::new(),
+            facts,
+            until: None,
+            footer,
+        },
+        Vec::new(),
+        link,
+    )
 }
 
 /// Builds the message for a decision on an entry that is not in the cache.
@@ -133,7 +167,17 @@ pub fn decided_by(verb: Verb, by: &PersonName, id: &EntryId, dashboard: &Dashboa
     };
     let title = clean(&format!("{did}: {id}"), HEADER_MAX);
     let facts = vec![("By", format!("human:{by}"))];
-    render(&Summary { title, facts, body: String::new(), ..Summary::gone(id) }, id, Vec::new(), dashboard)
+    render(
+        &Summary {
+            title,
+            facts,
+            body: String::new(),
+            ..Summary::gone(id)
+        },
+        id,
+        Vec::new(),
+        dashboard,
+    )
 }
 
 fn render(summary: &Summary, id: &EntryId, buttons: Vec<Value>, dashboard: &Dashboard) -> Message {
@@ -145,8 +189,12 @@ fn render_with_link(summary: &Summary, mut buttons: Vec<Value>, link: Option<Str
     if !summary.body.is_empty() {
         blocks.push(json!({ "type": "section", "text": plain(&summary.body, SECTION_MAX) }));
     }
-    let fields: Vec<_> =
-        summary.facts.iter().take(FIELDS_MAX).map(|(label, value)| plain(&format!("{label}\n{value}"), FIELD_MAX)).collect();
+    let fields: Vec<_> = summary
+        .facts
+        .iter()
+        .take(FIELDS_MAX)
+        .map(|(label, value)| plain(&format!("{label}\n{value}"), FIELD_MAX))
+        .collect();
     if !fields.is_empty() {
         blocks.push(json!({ "type": "section", "fields": fields }));
     }
@@ -161,10 +209,17 @@ fn render_with_link(summary: &Summary, mut buttons: Vec<Value>, link: Option<Str
     if !buttons.is_empty() {
         blocks.push(json!({ "type": "actions", "elements": buttons }));
     }
-    Message { text: escape(&summary.title, TEXT_MAX), blocks }
+    Message {
+        text: escape(&summary.title, TEXT_MAX),
+        blocks,
+    }
 }
 
-fn decision_buttons(key: &ButtonKey, entry: &LedgerEntry, context: MessageContext<'_>) -> Vec<Value> {
+fn decision_buttons(
+    key: &ButtonKey,
+    entry: &LedgerEntry,
+    context: MessageContext<'_>,
+) -> Vec<Value> {
     let question = Question {
         entry: entry.id.clone(),
         digest: entry.digest.clone(),
@@ -173,9 +228,13 @@ fn decision_buttons(key: &ButtonKey, entry: &LedgerEntry, context: MessageContex
     };
     let button = |verb: Verb, text: &str, style: &str| {
         let value = key.sign(verb, &question)?;
-        Some(json!({ "type": "button", "action_id": verb.action_id(), "text": plain(text, 75), "style": style, "value": value }))
+        Some(
+            json!({ "type": "button", "action_id": verb.action_id(), "text": plain(text, 75), "style": style, "value": value }),
+        )
     };
-    let Some(mut approve) = button(Verb::Approve, "Approve", "primary") else { return Vec::new() };
+    let Some(mut approve) = button(Verb::Approve, "Approve", "primary") else {
+        return Vec::new();
+    };
     // Ask for confirmation, because it is easy to press a button on a phone by accident.
     approve["confirm"] = json!({
         "title": plain("Approve this action?", 100),
@@ -183,7 +242,10 @@ fn decision_buttons(key: &ButtonKey, entry: &LedgerEntry, context: MessageContex
         "confirm": plain("Approve", 30),
         "deny": plain("Not yet", 30),
     });
-    [Some(approve), button(Verb::Deny, "Deny", "danger")].into_iter().flatten().collect()
+    [Some(approve), button(Verb::Deny, "Deny", "danger")]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Builds a text object that Slack does not parse as markup.

@@ -67,7 +67,10 @@ impl PressLimiter {
     #[must_use]
     pub fn new(max: u32) -> Self {
         let max = max.max(1);
-        Self { slots: Arc::new(Semaphore::new(max as usize)), max }
+        Self {
+            slots: Arc::new(Semaphore::new(max as usize)),
+            max,
+        }
     }
 
     /// Reserves a slot until the result is dropped. Returns `None` if none is free.
@@ -79,14 +82,20 @@ impl PressLimiter {
     /// Waits until no press is in progress, at most for `deadline`. Returns
     /// true if all have finished.
     pub async fn wait_idle(&self, deadline: Duration) -> bool {
-        tokio::time::timeout(deadline, self.slots.acquire_many(self.max)).await.is_ok_and(|all| all.is_ok())
+        tokio::time::timeout(deadline, self.slots.acquire_many(self.max))
+            .await
+            .is_ok_and(|all| all.is_ok())
     }
 }
 
 /// Default deadline of one call to the coordinator.
 pub const APPROVE_DEADLINE: Duration = Duration::from_secs(10);
 /// Default retries of the call to the coordinator.
-pub const APPROVE_BACKOFF: RetryLimits = RetryLimits { base_ms: 500, cap_ms: 5000, attempts: 4 };
+pub const APPROVE_BACKOFF: RetryLimits = RetryLimits {
+    base_ms: 500,
+    cap_ms: 5000,
+    attempts: 4,
+};
 
 /// The result of a button press.
 #[derive(Clone, Debug, PartialEq)]
@@ -104,18 +113,32 @@ impl<A: Approver> PressHandler<A> {
     /// Handles a button press and responds through its `response_url`. If Slack does not accept the
     /// response, an error is logged.
     pub async fn handle(&self, unverified: UnverifiedPress) {
-        let (user, verb, to) = (unverified.user.clone(), unverified.verb(), unverified.response_url.clone());
+        let (user, verb, to) = (
+            unverified.user.clone(),
+            unverified.verb(),
+            unverified.response_url.clone(),
+        );
         let approver = self.directory.approver(&user);
         let (result, body) = match (approver, unverified.verify(&self.key, (self.clock)())) {
             (Err(no), _) => {
                 tracing::warn!(%user, verb = verb.as_str(), why = %no, "a press in Slack was refused");
-                ("not_an_approver", Some(message::ephemeral(&format!("Nothing was done: {no}."))))
+                (
+                    "not_an_approver",
+                    Some(message::ephemeral(&format!("Nothing was done: {no}."))),
+                )
             }
             (Ok(person), Err(no)) => {
                 tracing::warn!(%user, person = %person.person(), verb = verb.as_str(), why = %no, "a press in Slack was refused");
-                ("bad_button", Some(message::ephemeral(&format!("Nothing was done: {no}. The dashboard shows the entry's current state."))))
+                (
+                    "bad_button",
+                    Some(message::ephemeral(&format!(
+                        "Nothing was done: {no}. The dashboard shows the entry's current state."
+                    ))),
+                )
             }
-            (Ok(person), Ok(press)) if press.verb == Verb::Silence => self.silence(&person, &press).await,
+            (Ok(person), Ok(press)) if press.verb == Verb::Silence => {
+                self.silence(&person, &press).await
+            }
             (Ok(person), Ok(press)) => match self.decide(&person, &press).await {
                 PressReply::Done => ("done", Some(self.decision(&person, &press))),
                 PressReply::Ephemeral(result, text) => (result, Some(message::ephemeral(&text))),
@@ -133,9 +156,32 @@ impl<A: Approver> PressHandler<A> {
     /// Silences alerts. Returns the result for metrics, and the response.
     async fn silence(&self, person: &ApproverName, press: &Press) -> (&'static str, Option<Value>) {
         let incident = press.entry.as_str().into();
-        match self.silences.confirm(&incident, &press.digest, &format!("human:{}", person.person())).await {
-            Ok(proposal) => ("done", Some(message::silenced(&proposal, person.person(), self.dashboard.incident(&incident)).to_replace())),
-            Err(error) => ("failed", Some(message::ephemeral(&format!("The alerts are not silenced: {error}.")))),
+        match self
+            .silences
+            .confirm(
+                &incident,
+                &press.digest,
+                &format!("human:{}", person.person()),
+            )
+            .await
+        {
+            Ok(proposal) => (
+                "done",
+                Some(
+                    message::silenced(
+                        &proposal,
+                        person.person(),
+                        self.dashboard.incident(&incident),
+                    )
+                    .to_replace(),
+                ),
+            ),
+            Err(error) => (
+                "failed",
+                Some(message::ephemeral(&format!(
+                    "The alerts are not silenced: {error}."
+                ))),
+            ),
         }
     }
 
@@ -143,19 +189,33 @@ impl<A: Approver> PressHandler<A> {
         let known = self.answered().record(press);
         match known {
             PressStatus::Repeat => return PressReply::Silent,
-            PressStatus::Decided(by, verb) => return PressReply::Ephemeral("late", already_decided(verb, by.as_str())),
+            PressStatus::Decided(by, verb) => {
+                return PressReply::Ephemeral("late", already_decided(verb, by.as_str()));
+            }
             PressStatus::New => {}
         }
         let response = self.submit(person, press).await;
         let (result, reply) = match response {
             Ok(Answer::Refused { violations }) => {
                 let why: Vec<_> = violations.into_iter().map(|v| v.reason).collect();
-                ("refused", PressReply::Ephemeral("refused", self.refusal(press, &why.join("; "))))
+                (
+                    "refused",
+                    PressReply::Ephemeral("refused", self.refusal(press, &why.join("; "))),
+                )
             }
             // Two people must approve this entry. The question stays open for the second one.
-            Ok(Answer::Decided { decision: Decision::AwaitingApproval, .. }) => {
+            Ok(Answer::Decided {
+                decision: Decision::AwaitingApproval,
+                ..
+            }) => {
                 self.answered().forget(press);
-                ("first_of_two", PressReply::Ephemeral("first_of_two", "Approval recorded. One more approval is needed.".to_owned()))
+                (
+                    "first_of_two",
+                    PressReply::Ephemeral(
+                        "first_of_two",
+                        "Approval recorded. One more approval is needed.".to_owned(),
+                    ),
+                )
             }
             Ok(_) => {
                 self.answered().decided(press, person.person());
@@ -164,11 +224,21 @@ impl<A: Approver> PressHandler<A> {
             Err(error) => {
                 self.answered().forget(press);
                 let advice = match &error {
-                    PortError::Refused { .. } | PortError::Damaged { .. } => "Pressing again will not help",
-                    PortError::Timeout { .. } => "The outcome is unknown: check the dashboard or press again",
+                    PortError::Refused { .. } | PortError::Damaged { .. } => {
+                        "Pressing again will not help"
+                    }
+                    PortError::Timeout { .. } => {
+                        "The outcome is unknown: check the dashboard or press again"
+                    }
                     _ => "Press again",
                 };
-                ("failed", PressReply::Ephemeral("failed", format!("Your decision was not confirmed: {error}. {advice}.")))
+                (
+                    "failed",
+                    PressReply::Ephemeral(
+                        "failed",
+                        format!("Your decision was not confirmed: {error}. {advice}."),
+                    ),
+                )
             }
         };
         tracing::info!(person = %person.person(), entry = %press.entry, verb = press.verb.as_str(), result, "a button was pressed in Slack");
@@ -183,18 +253,46 @@ impl<A: Approver> PressHandler<A> {
             let call = async {
                 let (id, entry) = (press.request_id.clone(), press.entry.clone());
                 match press.verb {
-                    Verb::Approve => self.approver.approve(person, id, entry, press.digest.clone(), press.stop_epoch).await,
-                    Verb::Deny => self.approver.deny(person, id, entry, "denied in Slack, no reason given".to_owned()).await,
-                    Verb::Silence => Err(PortError::refused("the ledger", "a silence is not one of its entries")),
+                    Verb::Approve => {
+                        self.approver
+                            .approve(person, id, entry, press.digest.clone(), press.stop_epoch)
+                            .await
+                    }
+                    Verb::Deny => {
+                        self.approver
+                            .deny(
+                                person,
+                                id,
+                                entry,
+                                "denied in Slack, no reason given".to_owned(),
+                            )
+                            .await
+                    }
+                    Verb::Silence => Err(PortError::refused(
+                        "the ledger",
+                        "a silence is not one of its entries",
+                    )),
                 }
             };
             let answer = tokio::time::timeout(self.approve_deadline, call).await;
-            let error = match answer.unwrap_or_else(|_| Err(PortError::Timeout { what: "the coordinator".to_owned() })) {
-                Err(error @ (PortError::Unavailable { .. } | PortError::Timeout { .. } | PortError::Full { .. })) => error,
+            let error = match answer.unwrap_or_else(|_| {
+                Err(PortError::Timeout {
+                    what: "the coordinator".to_owned(),
+                })
+            }) {
+                Err(
+                    error @ (PortError::Unavailable { .. }
+                    | PortError::Timeout { .. }
+                    | PortError::Full { .. }),
+                ) => error,
                 other => return other,
             };
             tried += 1;
-            let requested_ms = if let PortError::Full { retry_after_ms, .. } = &error { Some(*retry_after_ms) } else { None };
+            let requested_ms = if let PortError::Full { retry_after_ms, .. } = &error {
+                Some(*retry_after_ms)
+            } else {
+                None
+            };
             match self.backoff.wait_ms(tried, requested_ms, rand::random()) {
                 Some(wait_ms) => tokio::time::sleep(Duration::from_millis(wait_ms)).await,
                 None => return Err(error),
@@ -206,14 +304,17 @@ impl<A: Approver> PressHandler<A> {
     fn decision(&self, person: &ApproverName, press: &Press) -> Value {
         let now = (self.clock)();
         let Some(mut entry) = self.entry_cache.get(&press.entry) else {
-            return message::decided_by(press.verb, person.person(), &press.entry, &self.dashboard).to_replace();
+            return message::decided_by(press.verb, person.person(), &press.entry, &self.dashboard)
+                .to_replace();
         };
         if entry.state == EntryState::AwaitingApproval {
             // The bridge will receive the new state from the ledger. Until then, show what the
             // coordinator has just accepted.
             let by = format!("human:{}", person.person());
             match press.verb {
-                Verb::Approve => (entry.state, entry.approved_by) = (EntryState::Approved, Some(by)),
+                Verb::Approve => {
+                    (entry.state, entry.approved_by) = (EntryState::Approved, Some(by))
+                }
                 Verb::Deny => {
                     entry.state = EntryState::Denied;
                     entry.violations = vec![summary::denial(&by)];
@@ -222,7 +323,12 @@ impl<A: Approver> PressHandler<A> {
             }
             entry.history.push((now, entry.state));
         }
-        let context = MessageContext { key: None, dashboard: &self.dashboard, stop_epoch: press.stop_epoch, now };
+        let context = MessageContext {
+            key: None,
+            dashboard: &self.dashboard,
+            stop_epoch: press.stop_epoch,
+            now,
+        };
         message::message(MessageKind::Answered, &entry, context).to_replace()
     }
 
@@ -236,7 +342,12 @@ impl<A: Approver> PressHandler<A> {
             && entry.state != EntryState::AwaitingApproval
         {
             if summary::denied_by_a_person(&entry) {
-                let by = entry.violations.iter().map(|v| v.reason.as_str()).collect::<Vec<_>>().join("; ");
+                let by = entry
+                    .violations
+                    .iter()
+                    .map(|v| v.reason.as_str())
+                    .collect::<Vec<_>>()
+                    .join("; ");
                 return format!("Already decided: denied by {by}.");
             }
             if let Some(by) = &entry.approved_by {

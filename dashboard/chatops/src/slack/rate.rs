@@ -23,16 +23,28 @@ impl RateLimit {
     /// `sources_max` addresses and removes the one without requests for the longest time.
     #[must_use]
     pub fn new(per_s: f64, burst: f64, sources_max: usize) -> Self {
-        Self { per_s, burst: burst.max(1.0), sources_max: sources_max.max(1), buckets: BTreeMap::new() }
+        Self {
+            per_s,
+            burst: burst.max(1.0),
+            sources_max: sources_max.max(1),
+            buckets: BTreeMap::new(),
+        }
     }
 
     /// Counts a request at `now_ms` on any monotonic clock. Returns false if it exceeds the limit.
     pub fn allow(&mut self, from: IpAddr, now_ms: u64) -> bool {
         if !self.buckets.contains_key(&from) && self.buckets.len() >= self.sources_max {
-            let silent = self.buckets.iter().min_by_key(|(_, b)| b.at_ms).map(|(ip, _)| *ip);
+            let silent = self
+                .buckets
+                .iter()
+                .min_by_key(|(_, b)| b.at_ms)
+                .map(|(ip, _)| *ip);
             silent.map(|ip| self.buckets.remove(&ip));
         }
-        let bucket = self.buckets.entry(from).or_insert(Bucket { tokens: self.burst, at_ms: now_ms });
+        let bucket = self.buckets.entry(from).or_insert(Bucket {
+            tokens: self.burst,
+            at_ms: now_ms,
+        });
         let passed_s = now_ms.saturating_sub(bucket.at_ms) as f64 / 1000.0;
         bucket.tokens = passed_s.mul_add(self.per_s, bucket.tokens).min(self.burst);
         bucket.at_ms = bucket.at_ms.max(now_ms);
@@ -54,8 +66,18 @@ mod tests {
         let one: IpAddr = [10, 0, 0, 1].into();
         let taken: Vec<_> = (0..5).map(|_| limit.allow(one, 0)).collect();
         assert_eq!(taken, [true, true, true, false, false]);
-        assert!(limit.allow([10, 0, 0, 2].into(), 0), "another source is not held up");
-        assert_eq!((limit.allow(one, 400), limit.allow(one, 500), limit.allow(one, 500)), (false, true, false));
+        assert!(
+            limit.allow([10, 0, 0, 2].into(), 0),
+            "another source is not held up"
+        );
+        assert_eq!(
+            (
+                limit.allow(one, 400),
+                limit.allow(one, 500),
+                limit.allow(one, 500)
+            ),
+            (false, true, false)
+        );
     }
 
     #[test]

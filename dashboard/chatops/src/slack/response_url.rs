@@ -40,8 +40,13 @@ impl ResponseOrigin {
     /// # Errors
     /// Returns why the address is invalid, without quoting it.
     pub fn check(&self, text: &str) -> Result<ResponseUrl, String> {
-        let url = crate::http::parse_secure_url(text).map_err(|why| format!("the response_url {why}"))?;
-        if url.origin() == self.0.origin() { Ok(ResponseUrl(url)) } else { Err("the response_url does not point to Slack".to_owned()) }
+        let url =
+            crate::http::parse_secure_url(text).map_err(|why| format!("the response_url {why}"))?;
+        if url.origin() == self.0.origin() {
+            Ok(ResponseUrl(url))
+        } else {
+            Err("the response_url does not point to Slack".to_owned())
+        }
     }
 }
 
@@ -52,7 +57,11 @@ mod tests {
     #[test]
     fn accepts_only_slack_origin() {
         let slack = ResponseOrigin::new("https://hooks.slack.com").unwrap();
-        assert!(slack.check("https://hooks.slack.com/actions/T1/2/3").is_ok());
+        assert!(
+            slack
+                .check("https://hooks.slack.com/actions/T1/2/3")
+                .is_ok()
+        );
         for bad in [
             "http://hooks.slack.com/actions/T1",
             "https://hooks.slack.com.evil.example/",
@@ -67,7 +76,9 @@ mod tests {
         ] {
             assert!(slack.check(bad).is_err(), "{bad}");
         }
-        let url = slack.check("https://hooks.slack.com/actions/secret").unwrap();
+        let url = slack
+            .check("https://hooks.slack.com/actions/secret")
+            .unwrap();
         assert_eq!(format!("{url:?}"), "ResponseUrl(hidden)");
     }
 

@@ -31,7 +31,11 @@ pub struct RequestLimits {
 
 impl Default for RequestLimits {
     fn default() -> Self {
-        Self { per_s: 10.0, burst: 40.0, body_deadline: Duration::from_millis(1500) }
+        Self {
+            per_s: 10.0,
+            burst: 40.0,
+            body_deadline: Duration::from_millis(1500),
+        }
     }
 }
 
@@ -48,15 +52,22 @@ struct Endpoint<A> {
 /// Serves `POST /slack/interactions` and `GET /healthz`. The limit per address requires
 /// [`Router::into_make_service_with_connect_info`] with [`SocketAddr`].
 pub fn router<A: Approver>(handler: Arc<PressHandler<A>>, bounds: RequestLimits) -> Router {
-    let endpoint =
-        Endpoint { handler, rate: Mutex::new(RateLimit::new(bounds.per_s, bounds.burst, SOURCES_MAX)), bounds, since: Instant::now() };
+    let endpoint = Endpoint {
+        handler,
+        rate: Mutex::new(RateLimit::new(bounds.per_s, bounds.burst, SOURCES_MAX)),
+        bounds,
+        since: Instant::now(),
+    };
     Router::new()
         .route("/slack/interactions", post(interactions::<A>))
         .route("/healthz", get(async || "ok\n"))
         .with_state(Arc::new(endpoint))
 }
 
-async fn interactions<A: Approver>(State(endpoint): State<Arc<Endpoint<A>>>, request: Request) -> (StatusCode, &'static str) {
+async fn interactions<A: Approver>(
+    State(endpoint): State<Arc<Endpoint<A>>>,
+    request: Request,
+) -> (StatusCode, &'static str) {
     let answer = endpoint.handle(request).await;
     metrics::counter!("picket_chatops_interactions_total", "status" => answer.0.as_str().to_owned()).increment(1);
     answer
@@ -64,9 +75,17 @@ async fn interactions<A: Approver>(State(endpoint): State<Arc<Endpoint<A>>>, req
 
 impl<A: Approver> Endpoint<A> {
     async fn handle(&self, request: Request) -> (StatusCode, &'static str) {
-        let from = request.extensions().get::<ConnectInfo<SocketAddr>>().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |c| c.0.ip());
+        let from = request
+            .extensions()
+            .get::<ConnectInfo<SocketAddr>>()
+            .map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |c| c.0.ip());
         let now_ms = u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX);
-        if !self.rate.lock().unwrap_or_else(PoisonError::into_inner).allow(from, now_ms) {
+        if !self
+            .rate
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .allow(from, now_ms)
+        {
             return (StatusCode::TOO_MANY_REQUESTS, "too many requests\n");
         }
         let (parts, body) = request.into_parts();
@@ -74,10 +93,20 @@ impl<A: Approver> Endpoint<A> {
             Ok(body) => body,
             Err(answer) => return answer,
         };
-        let header = |name: &str| parts.headers.get(name).and_then(|v| v.to_str().ok()).unwrap_or_default();
-        let (timestamp, signed) = (header("x-slack-request-timestamp"), header("x-slack-signature"));
+        let header = |name: &str| {
+            parts
+                .headers
+                .get(name)
+                .and_then(|v| v.to_str().ok())
+                .unwrap_or_default()
+        };
+        let (timestamp, signed) = (
+            header("x-slack-request-timestamp"),
+            header("x-slack-signature"),
+        );
         let now_s = (self.handler.wall)().0.div_euclid(1000);
-        if let Err(why) = signature::verify(&self.handler.signing, timestamp, signed, &body, now_s) {
+        if let Err(why) = signature::verify(&self.handler.signing, timestamp, signed, &body, now_s)
+        {
             tracing::warn!(%from, %why, "rejected a request that is not signed by Slack");
             return (StatusCode::UNAUTHORIZED, "not signed by Slack\n");
         }
@@ -90,7 +119,10 @@ impl<A: Approver> Endpoint<A> {
             Ok(Interaction::Press(press)) => {
                 let Some(slot) = self.handler.presses.try_acquire() else {
                     tracing::error!("too many button presses in progress; rejected one");
-                    return (StatusCode::SERVICE_UNAVAILABLE, "too many presses at once; press again\n");
+                    return (
+                        StatusCode::SERVICE_UNAVAILABLE,
+                        "too many presses at once; press again\n",
+                    );
                 };
                 let handler = self.handler.clone();
                 // Acknowledge without waiting for the coordinator. The task ends
@@ -104,17 +136,35 @@ impl<A: Approver> Endpoint<A> {
         }
     }
 
-    async fn read(&self, headers: &HeaderMap, body: Body) -> Result<Vec<u8>, (StatusCode, &'static str)> {
-        const TOO_LARGE: (StatusCode, &str) = (StatusCode::PAYLOAD_TOO_LARGE, "the body is larger than 256 KiB\n");
-        let declared: Option<u64> = headers.get("content-length").and_then(|v| v.to_str().ok()).and_then(|v| v.parse().ok());
+    async fn read(
+        &self,
+        headers: &HeaderMap,
+        body: Body,
+    ) -> Result<Vec<u8>, (StatusCode, &'static str)> {
+        const TOO_LARGE: (StatusCode, &str) = (
+            StatusCode::PAYLOAD_TOO_LARGE,
+            "the body is larger than 256 KiB\n",
+        );
+        let declared: Option<u64> = headers
+            .get("content-length")
+            .and_then(|v| v.to_str().ok())
+            .and_then(|v| v.parse().ok());
         if declared.is_some_and(|bytes| bytes > BODY_BYTES_MAX as u64) {
             return Err(TOO_LARGE);
         }
-        match tokio::time::timeout(self.bounds.body_deadline, Limited::new(body, BODY_BYTES_MAX).collect()).await {
+        match tokio::time::timeout(
+            self.bounds.body_deadline,
+            Limited::new(body, BODY_BYTES_MAX).collect(),
+        )
+        .await
+        {
             Ok(Ok(read)) => Ok(read.to_bytes().to_vec()),
             Ok(Err(error)) if error.is::<LengthLimitError>() => Err(TOO_LARGE),
             Ok(Err(_)) => Err((StatusCode::BAD_REQUEST, "incomplete request body\n")),
-            Err(_) => Err((StatusCode::REQUEST_TIMEOUT, "timed out reading the request body\n")),
+            Err(_) => Err((
+                StatusCode::REQUEST_TIMEOUT,
+                "timed out reading the request body\n",
+            )),
         }
     }
 }

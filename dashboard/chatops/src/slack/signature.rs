@@ -38,7 +38,13 @@ pub enum SignatureError {
 ///
 /// # Errors
 /// Returns [`SignatureError`] if the request cannot be verified.
-pub fn verify(secret: &Secret, timestamp: &str, signature: &str, body: &[u8], now_s: i64) -> Result<(), SignatureError> {
+pub fn verify(
+    secret: &Secret,
+    timestamp: &str,
+    signature: &str,
+    body: &[u8],
+    now_s: i64,
+) -> Result<(), SignatureError> {
     if secret.is_empty() {
         return Err(SignatureError::NoSecret);
     }
@@ -46,7 +52,10 @@ pub fn verify(secret: &Secret, timestamp: &str, signature: &str, body: &[u8], no
         return Err(SignatureError::TooLarge);
     }
     // Accept only digits. Otherwise different texts could represent the same number.
-    if timestamp.is_empty() || timestamp.len() > 12 || !timestamp.bytes().all(|b| b.is_ascii_digit()) {
+    if timestamp.is_empty()
+        || timestamp.len() > 12
+        || !timestamp.bytes().all(|b| b.is_ascii_digit())
+    {
         return Err(SignatureError::Timestamp);
     }
     let sent_s: i64 = timestamp.parse().map_err(|_| SignatureError::Timestamp)?;
@@ -64,7 +73,10 @@ pub fn verify(secret: &Secret, timestamp: &str, signature: &str, body: &[u8], no
 #[must_use]
 pub fn sign(secret: &Secret, timestamp: &str, body: &[u8]) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.expose().as_bytes());
-    format!("v0={}", hex::encode(hmac::sign(&key, &signed(timestamp, body))))
+    format!(
+        "v0={}",
+        hex::encode(hmac::sign(&key, &signed(timestamp, body)))
+    )
 }
 
 fn signed(timestamp: &str, body: &[u8]) -> Vec<u8> {
@@ -85,44 +97,124 @@ mod tests {
         &user_id=U2CERLKJA&user_name=roadrunner&command=%2Fwebhook-collect&text=&response_url=https%3A%2F%2Fhooks.slack.com%2Fcommands\
         %2FT1DC2JH3J%2F397700885554%2F96rGlfmibIGlgcZRskXaIFfN&trigger_id=398738663015.47445629121.803a0bc887a14d10d2c447fce8b6703c";
 
-    fn check(timestamp: &str, signature: &str, body: &str, now_s: i64) -> Result<(), SignatureError> {
-        verify(&Secret::new(SECRET), timestamp, signature, body.as_bytes(), now_s)
+    fn check(
+        timestamp: &str,
+        signature: &str,
+        body: &str,
+        now_s: i64,
+    ) -> Result<(), SignatureError> {
+        verify(
+            &Secret::new(SECRET),
+            timestamp,
+            signature,
+            body.as_bytes(),
+            now_s,
+        )
     }
 
     #[test]
     fn accepts_example_from_slack_docs() {
         assert_eq!(check(TIMESTAMP, SIGNATURE, BODY, NOW_S), Ok(()));
-        assert_eq!(sign(&Secret::new(SECRET), TIMESTAMP, BODY.as_bytes()), SIGNATURE);
+        assert_eq!(
+            sign(&Secret::new(SECRET), TIMESTAMP, BODY.as_bytes()),
+            SIGNATURE
+        );
     }
 
     #[test]
     fn rejects_altered_request() {
-        assert_eq!(check(TIMESTAMP, SIGNATURE, &BODY.replace("roadrunner", "coyote"), NOW_S), Err(SignatureError::Wrong));
-        assert_eq!(check("1531420619", SIGNATURE, BODY, NOW_S), Err(SignatureError::Wrong));
-        let other = verify(&Secret::new("other"), TIMESTAMP, SIGNATURE, BODY.as_bytes(), NOW_S);
+        assert_eq!(
+            check(
+                TIMESTAMP,
+                SIGNATURE,
+                &BODY.replace("roadrunner", "coyote"),
+                NOW_S
+            ),
+            Err(SignatureError::Wrong)
+        );
+        assert_eq!(
+            check("1531420619", SIGNATURE, BODY, NOW_S),
+            Err(SignatureError::Wrong)
+        );
+        let other = verify(
+            &Secret::new("other"),
+            TIMESTAMP,
+            SIGNATURE,
+            BODY.as_bytes(),
+            NOW_S,
+        );
         assert_eq!(other, Err(SignatureError::Wrong));
-        assert_eq!(verify(&Secret::default(), TIMESTAMP, SIGNATURE, BODY.as_bytes(), NOW_S), Err(SignatureError::NoSecret));
-        assert_eq!(check(TIMESTAMP, SIGNATURE, &"a".repeat(BODY_BYTES_MAX + 1), NOW_S), Err(SignatureError::TooLarge));
+        assert_eq!(
+            verify(
+                &Secret::default(),
+                TIMESTAMP,
+                SIGNATURE,
+                BODY.as_bytes(),
+                NOW_S
+            ),
+            Err(SignatureError::NoSecret)
+        );
+        assert_eq!(
+            check(TIMESTAMP, SIGNATURE, &"a".repeat(BODY_BYTES_MAX + 1), NOW_S),
+            Err(SignatureError::TooLarge)
+        );
     }
 
     #[test]
     fn limits_clock_skew_in_both_directions() {
-        for (off, expected) in [(300, Ok(())), (-300, Ok(())), (301, Err(SignatureError::Stale)), (-301, Err(SignatureError::Stale))] {
-            assert_eq!(check(TIMESTAMP, SIGNATURE, BODY, NOW_S + off), expected, "{off}");
+        for (off, expected) in [
+            (300, Ok(())),
+            (-300, Ok(())),
+            (301, Err(SignatureError::Stale)),
+            (-301, Err(SignatureError::Stale)),
+        ] {
+            assert_eq!(
+                check(TIMESTAMP, SIGNATURE, BODY, NOW_S + off),
+                expected,
+                "{off}"
+            );
         }
-        assert_eq!(check(TIMESTAMP, SIGNATURE, BODY, i64::MIN), Err(SignatureError::Stale));
+        assert_eq!(
+            check(TIMESTAMP, SIGNATURE, BODY, i64::MIN),
+            Err(SignatureError::Stale)
+        );
     }
 
     #[test]
     fn rejects_malformed_headers() {
-        for timestamp in
-            ["", "-1531420618", "+1531420618", " 1531420618", "1531420618.0", "1e9", "99999999999999999999", "１５３１４２０６１８"]
-        {
-            assert_eq!(check(timestamp, SIGNATURE, BODY, NOW_S), Err(SignatureError::Timestamp), "{timestamp}");
+        for timestamp in [
+            "",
+            "-1531420618",
+            "+1531420618",
+            " 1531420618",
+            "1531420618.0",
+            "1e9",
+            "99999999999999999999",
+            "１５３１４２０６１８",
+        ] {
+            assert_eq!(
+                check(timestamp, SIGNATURE, BODY, NOW_S),
+                Err(SignatureError::Timestamp),
+                "{timestamp}"
+            );
         }
         let upper = SIGNATURE.replacen("v0", "v1", 1);
-        for signature in ["", "v0=", "v0", &SIGNATURE[3..], &upper, &SIGNATURE[..65], &format!("{SIGNATURE}00"), "v0=zz", "v0=é"] {
-            assert_eq!(check(TIMESTAMP, signature, BODY, NOW_S), Err(SignatureError::Form), "{signature}");
+        for signature in [
+            "",
+            "v0=",
+            "v0",
+            &SIGNATURE[3..],
+            &upper,
+            &SIGNATURE[..65],
+            &format!("{SIGNATURE}00"),
+            "v0=zz",
+            "v0=é",
+        ] {
+            assert_eq!(
+                check(TIMESTAMP, signature, BODY, NOW_S),
+                Err(SignatureError::Form),
+                "{signature}"
+            );
         }
     }
 

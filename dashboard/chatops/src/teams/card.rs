@@ -23,7 +23,11 @@ pub fn render_with_link(summary: &Summary, link: Option<String>) -> Value {
     if !summary.body.is_empty() {
         body.push(run(&summary.body, "Default", "Default"));
     }
-    let facts: Vec<_> = summary.facts.iter().map(|(label, value)| json!({ "title": label, "value": escape(value) })).collect();
+    let facts: Vec<_> = summary
+        .facts
+        .iter()
+        .map(|(label, value)| json!({ "title": label, "value": escape(value) }))
+        .collect();
     if !facts.is_empty() {
         body.push(json!({ "type": "FactSet", "facts": facts }));
     }
@@ -33,7 +37,8 @@ pub fn render_with_link(summary: &Summary, link: Option<String>) -> Value {
         "type": "AdaptiveCard", "version": "1.4", "fallbackText": escape(&summary.title), "body": body, "msteams": { "width": "Full" },
     });
     if let Some(url) = link {
-        content["actions"] = json!([{ "type": "Action.OpenUrl", "title": "Open the dashboard", "url": url }]);
+        content["actions"] =
+            json!([{ "type": "Action.OpenUrl", "title": "Open the dashboard", "url": url }]);
     }
     let attachment = json!({ "contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": null, "content": content });
     json!({ "type": "message", "attachments": [attachment] })

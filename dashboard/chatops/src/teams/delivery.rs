@@ -24,9 +24,20 @@ impl TeamsDelivery {
     ///
     /// # Errors
     /// `Refused` if the address is invalid.
-    pub fn new(http: Http, webhook: &Secret, dashboard: Dashboard, clock: Clock) -> PortResult<Self> {
-        let webhook = parse_secure_url(webhook.expose()).map_err(|why| PortError::refused("teams.webhook", why))?;
-        Ok(Self { http, webhook, dashboard, clock })
+    pub fn new(
+        http: Http,
+        webhook: &Secret,
+        dashboard: Dashboard,
+        clock: Clock,
+    ) -> PortResult<Self> {
+        let webhook = parse_secure_url(webhook.expose())
+            .map_err(|why| PortError::refused("teams.webhook", why))?;
+        Ok(Self {
+            http,
+            webhook,
+            dashboard,
+            clock,
+        })
     }
 }
 
@@ -35,17 +46,34 @@ impl Deliver for TeamsDelivery {
         Channel::Teams
     }
 
-    async fn send(&self, kind: MessageKind, subject: &Subject, _: u64, _: Option<&PostRef>) -> PortResult<Option<PostRef>> {
+    async fn send(
+        &self,
+        kind: MessageKind,
+        subject: &Subject,
+        _: u64,
+        _: Option<&PostRef>,
+    ) -> PortResult<Option<PostRef>> {
         let what = "the Teams workflow";
         let body = match subject {
-            Subject::Entry(entry) => card(&Summary::of(kind, entry, (self.clock)()), &entry.id, &self.dashboard),
+            Subject::Entry(entry) => card(
+                &Summary::of(kind, entry, (self.clock)()),
+                &entry.id,
+                &self.dashboard,
+            ),
             Subject::Gone(id) => card(&Summary::gone(id), id, &self.dashboard),
-            Subject::Part(update) => render_with_link(&Summary::part(&update.state), self.dashboard.parts()),
-            Subject::Problem(update) => {
-                render_with_link(&Summary::problem(&update.problem), self.dashboard.incident(&update.problem.incident))
+            Subject::Part(update) => {
+                render_with_link(&Summary::part(&update.state), self.dashboard.parts())
             }
+            Subject::Problem(update) => render_with_link(
+                &Summary::problem(&update.problem),
+                self.dashboard.incident(&update.problem.incident),
+            ),
         };
-        self.http.post(what, &self.webhook, None, &body, |reply| reply.by_status(what)).await?;
+        self.http
+            .post(what, &self.webhook, None, &body, |reply| {
+                reply.by_status(what)
+            })
+            .await?;
         Ok(None)
     }
 }

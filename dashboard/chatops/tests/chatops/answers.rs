@@ -1,4 +1,5 @@
-//! Tests the answers to alerts: in Grafana and Slack with a mock, and silences with a real Alertmanager.
+//! Tests the answers to alerts: in Grafana and Slack with a mock, and silences with a real
+//! Alertmanager.
 
 use super::mock::{DEADLINE, MockServer, eventually, quick_http};
 use super::slack_shape::check_body;
@@ -49,12 +50,23 @@ impl Bus for Topics {
         let mut topics = self.0.lock().unwrap();
         let revision = topics.iter().map(|value| value.revision).max().unwrap_or(0) + 1;
         topics.retain(|value| value.topic != topic);
-        topics.push(TopicValue { topic: topic.to_owned(), value, revision });
+        topics.push(TopicValue {
+            topic: topic.to_owned(),
+            value,
+            revision,
+        });
         Ok(())
     }
 
     async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
-        Ok(self.0.lock().unwrap().iter().filter(|value| value.topic.starts_with(prefix) && value.revision > since).cloned().collect())
+        Ok(self
+            .0
+            .lock()
+            .unwrap()
+            .iter()
+            .filter(|value| value.topic.starts_with(prefix) && value.revision > since)
+            .cloned()
+            .collect())
     }
 }
 
@@ -83,7 +95,10 @@ fn finding() -> Finding {
 }
 
 fn bot(mock: &MockServer) -> Arc<SlackClient> {
-    Arc::new(SlackClient::new(quick_http(), Transport::bot(Secret::new("xoxb-1"), "C1AB", &mock.url("/api/")).unwrap()))
+    Arc::new(SlackClient::new(
+        quick_http(),
+        Transport::bot(Secret::new("xoxb-1"), "C1AB", &mock.url("/api/")).unwrap(),
+    ))
 }
 
 #[test]
@@ -93,38 +108,69 @@ fn finding_requires_alert_and_verdict() {
     record.incident.anomalies[0].detector = picket_core::anomaly::DetectorKind::Forecast;
     assert_eq!(Finding::of(&record), None);
     let mut record = self::record("bad_deployment");
-    record.diagnosis.as_mut().unwrap().verdict =
-        picket_core::diagnosis::Verdict::Abstained { why: picket_core::diagnosis::Abstention::UnknownCause };
-    assert_eq!(Finding::of(&record), None, "the diagnosis is still in progress");
+    record.diagnosis.as_mut().unwrap().verdict = picket_core::diagnosis::Verdict::Abstained {
+        why: picket_core::diagnosis::Abstention::UnknownCause,
+    };
+    assert_eq!(
+        Finding::of(&record),
+        None,
+        "the diagnosis is still in progress"
+    );
     record.needs_person_since = Some(Timestamp(1));
     assert!(Finding::of(&record).is_some(), "it is left to a person");
 }
 
 #[tokio::test]
 async fn annotates_once_despite_failures_and_restarts() {
-    let (mock, bus, folder) = (MockServer::start().await, Topics::default(), tempfile::tempdir().unwrap());
+    let (mock, bus, folder) = (
+        MockServer::start().await,
+        Topics::default(),
+        tempfile::tempdir().unwrap(),
+    );
     let token_file = folder.path().join("token");
     std::fs::write(&token_file, "\u{feff}glsa_1\r\n").unwrap();
-    let settings = GrafanaSettings { url: mock.url("/grafana"), token_file: token_file.display().to_string() };
+    let settings = GrafanaSettings {
+        url: mock.url("/grafana"),
+        token_file: token_file.display().to_string(),
+    };
     let pace = Pace {
         poll_interval: Duration::from_millis(10),
         settle: Duration::from_millis(20),
-        failures: RetryLimits { base_ms: 10, cap_ms: 20, attempts: 100 },
+        failures: RetryLimits {
+            base_ms: 10,
+            cap_ms: 20,
+            attempts: 100,
+        },
     };
     let start = || {
         let answer_log = Arc::new(AnswerLog::open(folder.path().join("answered.json")).unwrap());
         let notes = GrafanaAnnotations::new(quick_http(), &settings).unwrap();
         tokio::spawn(Answerer::new(bus.clone(), notes, answer_log, pace).run())
     };
-    let publish = async |cause: &str| bus.put("incident.inc-1", serde_json::to_vec(&record(cause)).unwrap()).await.unwrap();
-    let notes = || mock.sent("/grafana/api/annotations").into_iter().filter(|sent| sent.body.is_object()).collect::<Vec<_>>();
+    let publish = async |cause: &str| {
+        bus.put(
+            "incident.inc-1",
+            serde_json::to_vec(&record(cause)).unwrap(),
+        )
+        .await
+        .unwrap()
+    };
+    let notes = || {
+        mock.sent("/grafana/api/annotations")
+            .into_iter()
+            .filter(|sent| sent.body.is_object())
+            .collect::<Vec<_>>()
+    };
     mock.set_down("/grafana", true);
     publish("bad_deployment").await;
     let first = start();
     mock.wait("/grafana/api/annotations", 4).await;
     mock.set_down("/grafana", false);
     eventually("the annotation is written", || !notes().is_empty()).await;
-    eventually("it is on record", || folder.path().join("answered.json").exists()).await;
+    eventually("it is on record", || {
+        folder.path().join("answered.json").exists()
+    })
+    .await;
     first.abort();
     let _second = start();
     publish("bad_deployment").await;
@@ -132,17 +178,33 @@ async fn annotates_once_despite_failures_and_restarts() {
     eventually("the other diagnosis is written", || notes().len() >= 2).await;
     let notes = notes();
     assert_eq!(notes.len(), 2, "{notes:?}");
-    assert_eq!((notes[0].bearer.as_deref(), &notes[0].body["time"]), (Some("glsa_1"), &json!(1_700_000_000_000_i64)));
+    assert_eq!(
+        (notes[0].bearer.as_deref(), &notes[0].body["time"]),
+        (Some("glsa_1"), &json!(1_700_000_000_000_i64))
+    );
     let text = notes[0].body["text"].as_str().unwrap();
-    assert!(text.contains("&lt;b&gt;its&lt;/b&gt;") && text.contains("inc-1"), "{text}");
+    assert!(
+        text.contains("&lt;b&gt;its&lt;/b&gt;") && text.contains("inc-1"),
+        "{text}"
+    );
     let tags = notes[0].body["tags"].as_array().unwrap();
-    assert!(["picket", "cluster:main", "namespace:shop", "workload:cart"].iter().all(|tag| tags.contains(&json!(tag))), "{tags:?}");
+    assert!(
+        ["picket", "cluster:main", "namespace:shop", "workload:cart"]
+            .iter()
+            .all(|tag| tags.contains(&json!(tag))),
+        "{tags:?}"
+    );
 }
 
 #[tokio::test]
 async fn replies_in_alert_thread() {
     let mock = MockServer::start().await;
-    mock.script("/api/auth.test", 200, None, r#"{"ok":true,"bot_id":"B0PICKET"}"#);
+    mock.script(
+        "/api/auth.test",
+        200,
+        None,
+        r#"{"ok":true,"bot_id":"B0PICKET"}"#,
+    );
     let of_alertmanager = |ts: &str, title: &str| json!({ "ts": ts, "bot_id": "B1", "text": "", "attachments": [{ "title": title }] });
     let messages = json!([
         { "ts": "9.0", "bot_id": "B0PICKET", "text": "cart has a firing alert, KubePodCrashLooping" },
@@ -151,20 +213,52 @@ async fn replies_in_alert_thread() {
         of_alertmanager("6.0", "[FIRING:1] KubePodCrashLooping (cart shop)"),
         of_alertmanager("5.0", "[FIRING:1] KubePodCrashLoopingOften (cart shop)"),
     ]);
-    let replies = ThreadReplies::new(bot(&mock), "C9AB", Dashboard::new("https://picket.example").unwrap());
-    mock.script("/api/conversations.history", 200, None, r#"{"ok":true,"messages":[]}"#);
-    assert!(matches!(replies.answer(&finding()).await, Err(PortError::NotFound { .. })), "it may be posted yet");
-    mock.script("/api/conversations.history", 200, None, &json!({ "ok": true, "messages": messages }).to_string());
+    let replies = ThreadReplies::new(
+        bot(&mock),
+        "C9AB",
+        Dashboard::new("https://picket.example").unwrap(),
+    );
+    mock.script(
+        "/api/conversations.history",
+        200,
+        None,
+        r#"{"ok":true,"messages":[]}"#,
+    );
+    assert!(
+        matches!(
+            replies.answer(&finding()).await,
+            Err(PortError::NotFound { .. })
+        ),
+        "it may be posted yet"
+    );
+    mock.script(
+        "/api/conversations.history",
+        200,
+        None,
+        &json!({ "ok": true, "messages": messages }).to_string(),
+    );
     replies.answer(&finding()).await.unwrap();
     let reply = mock.sent("/api/chat.postMessage").remove(0);
     check_body(&reply.body);
-    assert_eq!((&reply.body["channel"], &reply.body["thread_ts"]), (&json!("C9AB"), &json!("6.0")));
-    assert!(reply.body.to_string().contains("https://picket.example/#/incident/inc-1"));
+    assert_eq!(
+        (&reply.body["channel"], &reply.body["thread_ts"]),
+        (&json!("C9AB"), &json!("6.0"))
+    );
+    assert!(
+        reply
+            .body
+            .to_string()
+            .contains("https://picket.example/#/incident/inc-1")
+    );
 }
 
 /// Returns the service of an alert about the first pod of a workload.
 pub fn service_of(labels: &Labels, cluster: &ClusterName) -> ServiceId {
-    ServiceId::new(cluster.clone(), "shop", labels["pod"].trim_end_matches("-1"))
+    ServiceId::new(
+        cluster.clone(),
+        "shop",
+        labels["pod"].trim_end_matches("-1"),
+    )
 }
 
 /// A real Alertmanager on loopback.
@@ -178,19 +272,40 @@ impl Server {
     pub async fn start() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let config = folder.path().join("alertmanager.yml");
-        std::fs::write(&config, r#"{"route":{"receiver":"none"},"receivers":[{"name":"none"}]}"#).unwrap();
-        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        std::fs::write(
+            &config,
+            r#"{"route":{"receiver":"none"},"receivers":[{"name":"none"}]}"#,
+        )
+        .unwrap();
+        let port = std::net::TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port();
         let child = Command::new("prometheus-alertmanager")
             .arg(format!("--config.file={}", config.display()))
-            .arg(format!("--storage.path={}", folder.path().join("data").display()))
-            .args([&format!("--web.listen-address=127.0.0.1:{port}"), "--cluster.listen-address="])
+            .arg(format!(
+                "--storage.path={}",
+                folder.path().join("data").display()
+            ))
+            .args([
+                &format!("--web.listen-address=127.0.0.1:{port}"),
+                "--cluster.listen-address=",
+            ])
             .stderr(Stdio::null())
             .spawn()
             .expect("Debian's prometheus-alertmanager is installed");
-        let server = Self { child, port, _folder: folder };
+        let server = Self {
+            child,
+            port,
+            _folder: folder,
+        };
         let until = tokio::time::Instant::now() + DEADLINE;
         while server.get("/-/ready").await.is_none() {
-            assert!(tokio::time::Instant::now() < until, "Alertmanager does not start");
+            assert!(
+                tokio::time::Instant::now() < until,
+                "Alertmanager does not start"
+            );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         server
@@ -204,7 +319,10 @@ impl Server {
     pub async fn fire(&self, pods: &[&str]) {
         let alert = |pod: &&str| json!({ "labels": { "alertname": "KubePodCrashLooping", "namespace": "shop", "pod": pod } });
         let alerts = json!(pods.iter().map(alert).collect::<Vec<_>>()).to_string();
-        let post = reqwest::Client::new().post(self.url("/api/v2/alerts")).header("content-type", "application/json").body(alerts);
+        let post = reqwest::Client::new()
+            .post(self.url("/api/v2/alerts"))
+            .header("content-type", "application/json")
+            .body(alerts);
         assert!(post.send().await.unwrap().status().is_success());
     }
 
@@ -224,12 +342,26 @@ impl Drop for Server {
 #[tokio::test]
 async fn silences_only_confirmed_alerts() {
     _ = rustls::crypto::ring::default_provider().install_default();
-    let (server, mock, bus, folder) = (Server::start().await, MockServer::start().await, Topics::default(), tempfile::tempdir().unwrap());
+    let (server, mock, bus, folder) = (
+        Server::start().await,
+        MockServer::start().await,
+        Topics::default(),
+        tempfile::tempdir().unwrap(),
+    );
     server.fire(&["cart-1", "search-1"]).await;
 
-    let settings = SilenceSettings { cluster: "main".into(), url: server.url(""), ..SilenceSettings::default() };
-    let servers = BTreeMap::from([(ClusterName::from("main"), Alertmanager::new(quick_http(), &settings).unwrap())]);
-    let silences = Arc::new(Silences::open(folder.path().join("silences.json"), servers, wall_clock()).unwrap());
+    let settings = SilenceSettings {
+        cluster: "main".into(),
+        url: server.url(""),
+        ..SilenceSettings::default()
+    };
+    let servers = BTreeMap::from([(
+        ClusterName::from("main"),
+        Alertmanager::new(quick_http(), &settings).unwrap(),
+    )]);
+    let silences = Arc::new(
+        Silences::open(folder.path().join("silences.json"), servers, wall_clock()).unwrap(),
+    );
     let proposals = SilenceProposals {
         bus: bus.clone(),
         silences: silences.clone(),
@@ -240,50 +372,119 @@ async fn silences_only_confirmed_alerts() {
     };
     proposals.answer(&finding()).await.unwrap();
     check_body(&mock.sent("/api/chat.postMessage").remove(0).body);
-    let published = || async { serde_json::from_slice::<Proposal>(&bus.latest("silence.inc-1", 0).await.unwrap()[0].value).unwrap() };
+    let published = || async {
+        serde_json::from_slice::<Proposal>(&bus.latest("silence.inc-1", 0).await.unwrap()[0].value)
+            .unwrap()
+    };
     let proposal = published().await;
-    assert_eq!(proposal.alerts.iter().map(|labels| labels["pod"].as_str()).collect::<Vec<_>>(), ["cart-1"]);
-    assert_eq!(server.get("/api/v2/silences").await.unwrap(), json!([]), "nobody has confirmed it");
+    assert_eq!(
+        proposal
+            .alerts
+            .iter()
+            .map(|labels| labels["pod"].as_str())
+            .collect::<Vec<_>>(),
+        ["cart-1"]
+    );
+    assert_eq!(
+        server.get("/api/v2/silences").await.unwrap(),
+        json!([]),
+        "nobody has confirmed it"
+    );
 
     // A signature is written here as the signer's name and the statement.
     let signer_of = |statement: &[u8], signature: &str| -> Result<Principal, String> {
         let (name, signed) = signature.split_once(' ').ok_or("it has another format")?;
-        if signed.as_bytes() == statement { name.parse() } else { Err("it is of another statement".to_owned()) }
+        if signed.as_bytes() == statement {
+            name.parse()
+        } else {
+            Err("it is of another statement".to_owned())
+        }
     };
-    let requests = SilenceRequests { bus: bus.clone(), silences: silences.clone(), wall: wall_clock(), signer_of: Arc::new(signer_of) };
+    let requests = SilenceRequests {
+        bus: bus.clone(),
+        silences: silences.clone(),
+        wall: wall_clock(),
+        signer_of: Arc::new(signer_of),
+    };
     let _follows = tokio::spawn(requests.run());
     let ask = async |digest: Digest, signer: Option<&str>| {
         let at = wall_clock()().0;
-        let mut request = SilenceRequest { incident: "inc-1".into(), digest, by: "human:max".into(), at, signature: String::new() };
+        let mut request = SilenceRequest {
+            incident: "inc-1".into(),
+            digest,
+            by: "human:max".into(),
+            at,
+            signature: String::new(),
+        };
         let statement = String::from_utf8(request.statement()).unwrap();
-        request.signature = signer.map(|signer| format!("{signer} {statement}")).unwrap_or_default();
-        bus.put("silence-confirmed.inc-1", serde_json::to_vec(&request).unwrap()).await.unwrap();
+        request.signature = signer
+            .map(|signer| format!("{signer} {statement}"))
+            .unwrap_or_default();
+        bus.put(
+            "silence-confirmed.inc-1",
+            serde_json::to_vec(&request).unwrap(),
+        )
+        .await
+        .unwrap();
     };
     let until = tokio::time::Instant::now() + DEADLINE;
     for (digest, signer, why) in [
         (proposal.digest.clone(), None, "it is not signed"),
-        (proposal.digest.clone(), Some("agent:sre"), "agent:sre is not a person"),
-        (Digest::of(b"others"), Some("human:kim"), "the alerts have changed"),
+        (
+            proposal.digest.clone(),
+            Some("agent:sre"),
+            "agent:sre is not a person",
+        ),
+        (
+            Digest::of(b"others"),
+            Some("human:kim"),
+            "the alerts have changed",
+        ),
     ] {
         ask(digest, signer).await;
-        while !published().await.failed.is_some_and(|failed| failed.contains(why)) {
-            assert!(tokio::time::Instant::now() < until, "`{why}` was not reported: {:?}", published().await);
+        while !published()
+            .await
+            .failed
+            .is_some_and(|failed| failed.contains(why))
+        {
+            assert!(
+                tokio::time::Instant::now() < until,
+                "`{why}` was not reported: {:?}",
+                published().await
+            );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        assert_eq!(server.get("/api/v2/silences").await.unwrap(), json!([]), "{why}");
+        assert_eq!(
+            server.get("/api/v2/silences").await.unwrap(),
+            json!([]),
+            "{why}"
+        );
     }
     ask(proposal.digest.clone(), Some("human:kim")).await;
     while published().await.silenced_by.as_deref() != Some("human:kim") {
-        assert!(tokio::time::Instant::now() < until, "{:?}", published().await);
+        assert!(
+            tokio::time::Instant::now() < until,
+            "{:?}",
+            published().await
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let silenced = server.get("/api/v2/silences").await.unwrap();
-    assert_eq!((silenced.as_array().unwrap().len(), &silenced[0]["createdBy"]), (1, &json!("human:kim")), "{silenced}");
+    assert_eq!(
+        (
+            silenced.as_array().unwrap().len(),
+            &silenced[0]["createdBy"]
+        ),
+        (1, &json!("human:kim")),
+        "{silenced}"
+    );
     let alerts = server.get("/api/v2/alerts").await.unwrap();
     for alert in alerts.as_array().unwrap() {
         let is_silenced = !alert["status"]["silencedBy"].as_array().unwrap().is_empty();
         assert_eq!(is_silenced, alert["labels"]["pod"] == "cart-1", "{alert}");
     }
-    let again = silences.confirm(&"inc-1".into(), &proposal.digest, "human:lee").await;
+    let again = silences
+        .confirm(&"inc-1".into(), &proposal.digest, "human:lee")
+        .await;
     assert!(matches!(again, Err(PortError::Refused { .. })), "{again:?}");
 }

@@ -42,13 +42,20 @@ pub fn settings(folder: &Path, mock: &MockServer) -> ChatOpsSettings {
         std::fs::write(&path, content).unwrap();
         path.display().to_string()
     };
-    let mut settings = ChatOpsSettings { dashboard_url: "https://picket.example".into(), ..ChatOpsSettings::default() };
+    let mut settings = ChatOpsSettings {
+        dashboard_url: "https://picket.example".into(),
+        ..ChatOpsSettings::default()
+    };
     let slack = &mut settings.slack;
     slack.bot_token_file = file("bot-token", TOKEN);
     slack.signing_secret_file = file("signing-secret", SIGNING);
     (slack.channel, slack.listen) = ("C1AB".into(), "127.0.0.1:0".into());
     (slack.api_url, slack.response_origin) = (mock.url("/api/"), mock.url(""));
-    slack.people = vec![PersonSettings { slack: "U1KIM".into(), person: "kim".into(), role: picket_chatops::people::Role::Approver }];
+    slack.people = vec![PersonSettings {
+        slack: "U1KIM".into(),
+        person: "kim".into(),
+        role: picket_chatops::people::Role::Approver,
+    }];
     settings.teams.webhook = Secret::new(mock.url("/teams"));
     settings.pagerduty.routing_key_file = file("routing-key", ROUTING_KEY);
     settings.pagerduty.url = mock.url("/pagerduty");
@@ -65,13 +72,19 @@ pub struct Run {
 impl Run {
     pub async fn start(settings: &ChatOpsSettings, folder: &Path, ledger: &Ledger) -> Self {
         let clock: picket_core::time::Clock = Arc::new(|| START);
-        let clocks = Clocks { run: clock.clone(), wall: clock };
+        let clocks = Clocks {
+            run: clock.clone(),
+            wall: clock,
+        };
         let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
-        let chat = ChatOps::start(settings, &folder.join("state"), approver, clocks).await.unwrap();
+        let chat = ChatOps::start(settings, &folder.join("state"), approver, clocks)
+            .await
+            .unwrap();
         let address = chat.address();
         let (end, ended) = oneshot::channel::<()>();
         let ledger = ledger.clone();
-        let task = tokio::spawn(async move { chat.run(ledger, async move { drop(ended.await) }).await });
+        let task =
+            tokio::spawn(async move { chat.run(ledger, async move { drop(ended.await) }).await });
         Self { address, end, task }
     }
 
@@ -86,12 +99,23 @@ fn posts(mock: &MockServer) -> usize {
 }
 
 fn actions(sent: &[RecordedRequest]) -> Vec<String> {
-    sent.iter().map(|s| s.body["event_action"].as_str().unwrap_or_default().to_owned()).collect()
+    sent.iter()
+        .map(|s| {
+            s.body["event_action"]
+                .as_str()
+                .unwrap_or_default()
+                .to_owned()
+        })
+        .collect()
 }
 
 #[tokio::test]
 async fn reports_approved_action_on_every_channel() {
-    let (folder, mock, ledger) = (tempfile::tempdir().unwrap(), MockServer::start().await, Ledger::new());
+    let (folder, mock, ledger) = (
+        tempfile::tempdir().unwrap(),
+        MockServer::start().await,
+        Ledger::new(),
+    );
     ledger.set_stop(false, 4);
     ledger.put(awaiting_approval("act-7"));
     let run = Run::start(&settings(folder.path(), &mock), folder.path(), &ledger).await;
@@ -107,23 +131,44 @@ async fn reports_approved_action_on_every_channel() {
         "actions": [{ "type": "button", "action_id": "picket_approve", "action_ts": "1760000000.000100",
             "value": value_of(&asked.body["blocks"], "picket_approve").unwrap() }],
     });
-    let body = form_urlencoded::Serializer::new(String::new()).append_pair("payload", &payload.to_string()).finish();
+    let body = form_urlencoded::Serializer::new(String::new())
+        .append_pair("payload", &payload.to_string())
+        .finish();
     let timestamp = (START.0 / 1000).to_string();
     let url = format!("http://{}/slack/interactions", run.address.unwrap());
-    let request = reqwest::Client::new().post(url).header("x-slack-request-timestamp", &timestamp);
-    let request = request.header("x-slack-signature", sign(&Secret::new(SIGNING), &timestamp, body.as_bytes()));
-    assert_eq!(request.body(body).send().await.unwrap().status().as_u16(), 200);
+    let request = reqwest::Client::new()
+        .post(url)
+        .header("x-slack-request-timestamp", &timestamp);
+    let request = request.header(
+        "x-slack-signature",
+        sign(&Secret::new(SIGNING), &timestamp, body.as_bytes()),
+    );
+    assert_eq!(
+        request.body(body).send().await.unwrap().status().as_u16(),
+        200
+    );
     mock.wait("/respond/1", 1).await;
-    assert!(matches!(&ledger.commands()[0], (who, _, Command::Approve { stop_epoch: 4, .. }) if who == "kim"));
+    assert!(
+        matches!(&ledger.commands()[0], (who, _, Command::Approve { stop_epoch: 4, .. }) if who == "kim")
+    );
 
     let updated = mock.wait("/api/chat.update", 1).await.remove(0);
-    assert!(all_text(&updated.body).contains("human:kim") && value_of(&updated.body["blocks"], "picket_approve").is_none());
+    assert!(
+        all_text(&updated.body).contains("human:kim")
+            && value_of(&updated.body["blocks"], "picket_approve").is_none()
+    );
     for to in [S::Permitted, S::Claimed, S::Observing, S::Settled] {
         ledger.step("act-7", to);
     }
     let ended = mock.wait("/api/chat.update", 2).await.remove(1);
-    assert!(all_text(&ended.body).contains("Settled: restart"), "{ended:?}");
-    assert_eq!(actions(&mock.wait("/pagerduty", 2).await), ["trigger", "resolve"]);
+    assert!(
+        all_text(&ended.body).contains("Settled: restart"),
+        "{ended:?}"
+    );
+    assert_eq!(
+        actions(&mock.wait("/pagerduty", 2).await),
+        ["trigger", "resolve"]
+    );
     assert_eq!(mock.wait("/teams", 3).await.len(), 3);
     assert_eq!(posts(&mock), 1, "one message, changed in place");
     run.stop().await;
@@ -131,7 +176,11 @@ async fn reports_approved_action_on_every_channel() {
 
 #[tokio::test]
 async fn a_restart_repeats_nothing_and_misses_nothing() {
-    let (folder, mock, ledger) = (tempfile::tempdir().unwrap(), MockServer::start().await, Ledger::new());
+    let (folder, mock, ledger) = (
+        tempfile::tempdir().unwrap(),
+        MockServer::start().await,
+        Ledger::new(),
+    );
     let settings = settings(folder.path(), &mock);
     ledger.put(awaiting_approval("act-1"));
     ledger.put(awaiting_approval("act-2"));
@@ -147,7 +196,9 @@ async fn a_restart_repeats_nothing_and_misses_nothing() {
             s.read(|sent_log| {
                 ["act-1", "act-2", "act-3"].iter().all(|id| {
                     sent_log.of(&(*id).into()).is_some_and(|e| {
-                        e.last_message(Channel::Slack).is_some() && e.last_message(Channel::Teams).is_some() && e.alarm.is_some()
+                        e.last_message(Channel::Slack).is_some()
+                            && e.last_message(Channel::Teams).is_some()
+                            && e.alarm.is_some()
                     })
                 })
             })
@@ -165,10 +216,18 @@ async fn a_restart_repeats_nothing_and_misses_nothing() {
     let run = Run::start(&settings, folder.path(), &ledger).await;
     let updates = mock.wait("/api/chat.update", 2).await;
     let texts: Vec<_> = updates.iter().map(|u| all_text(&u.body)).collect();
-    assert!(texts.iter().any(|t| t.contains("Denied: restart")) && texts.iter().any(|t| t.contains("Ended: act-2")), "{texts:?}");
+    assert!(
+        texts.iter().any(|t| t.contains("Denied: restart"))
+            && texts.iter().any(|t| t.contains("Ended: act-2")),
+        "{texts:?}"
+    );
     mock.wait("/api/chat.postMessage", 4).await;
     let events = mock.wait("/pagerduty", 6).await;
-    let resolved: Vec<_> = events.iter().filter(|e| e.body["event_action"] == "resolve").map(|e| e.body["dedup_key"].clone()).collect();
+    let resolved: Vec<_> = events
+        .iter()
+        .filter(|e| e.body["event_action"] == "resolve")
+        .map(|e| e.body["dedup_key"].clone())
+        .collect();
     assert_eq!(resolved.len(), 2, "{resolved:?}");
     // Add another entry. Any repeated message would have been sent before it.
     ledger.put(awaiting_approval("act-5"));
@@ -176,12 +235,23 @@ async fn a_restart_repeats_nothing_and_misses_nothing() {
     mock.wait("/teams", 3 + 2 + 2).await;
     mock.wait("/pagerduty", 7).await;
     run.stop().await;
-    assert_eq!((posts(&mock), mock.sent("/teams").len(), mock.sent("/pagerduty").len()), (5, 7, 7));
+    assert_eq!(
+        (
+            posts(&mock),
+            mock.sent("/teams").len(),
+            mock.sent("/pagerduty").len()
+        ),
+        (5, 7, 7)
+    );
 }
 
 #[tokio::test]
 async fn failed_channel_blocks_no_other_and_catches_up() {
-    let (folder, mock, ledger) = (tempfile::tempdir().unwrap(), MockServer::start().await, Ledger::new());
+    let (folder, mock, ledger) = (
+        tempfile::tempdir().unwrap(),
+        MockServer::start().await,
+        Ledger::new(),
+    );
     mock.set_down("/teams", true);
     mock.set_down("/api", true);
     let run = Run::start(&settings(folder.path(), &mock), folder.path(), &ledger).await;
@@ -192,20 +262,41 @@ async fn failed_channel_blocks_no_other_and_catches_up() {
     ledger.step("act-1", S::Denied);
     ledger.put(awaiting_approval("act-2"));
     // PagerDuty receives everything while the chats are down.
-    assert_eq!(actions(&mock.wait("/pagerduty", 3).await), ["trigger", "resolve", "trigger"]);
+    assert_eq!(
+        actions(&mock.wait("/pagerduty", 3).await),
+        ["trigger", "resolve", "trigger"]
+    );
     mock.set_down("/teams", false);
     mock.set_down("/api", false);
-    let is_asked = |path: &str, id: &str| mock.sent(path).iter().any(|s| s.body.to_string().contains(id));
-    eventually("the open question is sent", || is_asked("/teams", "act-2") && is_asked("/api", "act-2")).await;
+    let is_asked = |path: &str, id: &str| {
+        mock.sent(path)
+            .iter()
+            .any(|s| s.body.to_string().contains(id))
+    };
+    eventually("the open question is sent", || {
+        is_asked("/teams", "act-2") && is_asked("/api", "act-2")
+    })
+    .await;
     run.stop().await;
 }
 
 #[tokio::test]
 async fn defers_questions_until_stop_ends() {
-    let (folder, mock, ledger) = (tempfile::tempdir().unwrap(), MockServer::start().await, Ledger::new());
+    let (folder, mock, ledger) = (
+        tempfile::tempdir().unwrap(),
+        MockServer::start().await,
+        Ledger::new(),
+    );
     let store = Arc::new(Store::open(folder.path().join("told.json")).unwrap());
     let queue = Arc::new(ChannelQueue::new(Channel::Slack, 8));
-    let mut follower = Follower::new(ledger.clone(), Arc::default(), store, vec![queue.clone()], Arc::new(|| START)).with_watch_ms(1);
+    let mut follower = Follower::new(
+        ledger.clone(),
+        Arc::default(),
+        store,
+        vec![queue.clone()],
+        Arc::new(|| START),
+    )
+    .with_watch_ms(1);
     ledger.set_stop(true, 5);
     ledger.put(low_severity(awaiting_approval("act-1")));
     follower.step().await.unwrap();
@@ -223,7 +314,14 @@ async fn ignores_stale_change() {
     let store = Arc::new(Store::open(folder.path().join("told.json")).unwrap());
     let queue = Arc::new(ChannelQueue::new(Channel::Slack, 8));
     let entry_cache = Arc::new(EntryCache::default());
-    let mut follower = Follower::new(ledger.clone(), entry_cache.clone(), store, vec![queue.clone()], Arc::new(|| START)).with_watch_ms(1);
+    let mut follower = Follower::new(
+        ledger.clone(),
+        entry_cache.clone(),
+        store,
+        vec![queue.clone()],
+        Arc::new(|| START),
+    )
+    .with_watch_ms(1);
     let denied = moved(low_severity(awaiting_approval("act-1")), S::Denied);
     entry_cache.record(&denied);
     ledger.put(low_severity(awaiting_approval("act-1")));
@@ -244,12 +342,24 @@ impl Deliver for FakeChannel {
         Channel::Slack
     }
 
-    async fn send(&self, kind: MessageKind, subject: &Subject, _: u64, _: Option<&PostRef>) -> PortResult<Option<PostRef>> {
+    async fn send(
+        &self,
+        kind: MessageKind,
+        subject: &Subject,
+        _: u64,
+        _: Option<&PostRef>,
+    ) -> PortResult<Option<PostRef>> {
         if let Some(error) = self.fails.lock().unwrap().pop() {
             return Err(error);
         }
-        self.sent.lock().unwrap().push((kind, subject.id().to_string()));
-        Ok(Some(PostRef { channel: "C".into(), ts: "1".into() }))
+        self.sent
+            .lock()
+            .unwrap()
+            .push((kind, subject.id().to_string()));
+        Ok(Some(PostRef {
+            channel: "C".into(),
+            ts: "1".into(),
+        }))
     }
 }
 
@@ -265,7 +375,11 @@ struct Fixture {
 
 impl Fixture {
     fn new(max: usize) -> Self {
-        let (folder, ledger, channel) = (tempfile::tempdir().unwrap(), Ledger::new(), FakeChannel::default());
+        let (folder, ledger, channel) = (
+            tempfile::tempdir().unwrap(),
+            Ledger::new(),
+            FakeChannel::default(),
+        );
         let store = Arc::new(Store::open(folder.path().join("told.json")).unwrap());
         let queue = Arc::new(ChannelQueue::new(Channel::Slack, max));
         let now = Arc::new(AtomicI64::new(START.0));
@@ -273,12 +387,41 @@ impl Fixture {
             let now = now.clone();
             Arc::new(move || Timestamp(now.load(Ordering::SeqCst)))
         };
-        let follower = Follower::new(ledger.clone(), Arc::default(), store.clone(), vec![queue.clone()], clock.clone()).with_watch_ms(20);
-        let pauses = Pauses { down: RetryLimits { base_ms: 5, cap_ms: 20, attempts: u32::MAX }, refused: Duration::from_millis(10) };
+        let follower = Follower::new(
+            ledger.clone(),
+            Arc::default(),
+            store.clone(),
+            vec![queue.clone()],
+            clock.clone(),
+        )
+        .with_watch_ms(20);
+        let pauses = Pauses {
+            down: RetryLimits {
+                base_ms: 5,
+                cap_ms: 20,
+                attempts: u32::MAX,
+            },
+            refused: Duration::from_millis(10),
+        };
         let parts = Arc::new(Store::open(folder.path().join("parts.json")).unwrap());
-        let worker = Worker { deliver: channel.clone(), queue: queue.clone(), store, parts, clock, pauses };
+        let worker = Worker {
+            deliver: channel.clone(),
+            queue: queue.clone(),
+            store,
+            parts,
+            clock,
+            pauses,
+        };
         let worker = tokio::spawn(worker.run());
-        Self { ledger, queue, channel, follower, now, worker, _folder: folder }
+        Self {
+            ledger,
+            queue,
+            channel,
+            follower,
+            now,
+            worker,
+            _folder: folder,
+        }
     }
 
     fn sent(&self) -> Vec<(MessageKind, String)> {
@@ -327,7 +470,12 @@ async fn stops_retrying_expired_question() {
 #[tokio::test]
 async fn sends_all_questions_after_queue_overflow() {
     let mut fixture = Fixture::new(2);
-    *fixture.channel.fails.lock().unwrap() = vec![PortError::Timeout { what: "Slack".into() }; 3];
+    *fixture.channel.fails.lock().unwrap() = vec![
+        PortError::Timeout {
+            what: "Slack".into()
+        };
+        3
+    ];
     for n in 0..7 {
         fixture.ledger.put(awaiting_approval(&format!("act-{n}")));
     }
@@ -338,7 +486,11 @@ async fn sends_all_questions_after_queue_overflow() {
             break;
         }
     }
-    let mut asked: Vec<_> = fixture.sent().into_iter().map(|(kind, id)| (kind == MessageKind::Ask, id)).collect();
+    let mut asked: Vec<_> = fixture
+        .sent()
+        .into_iter()
+        .map(|(kind, id)| (kind == MessageKind::Ask, id))
+        .collect();
     asked.sort();
     asked.dedup();
     assert_eq!((asked.len(), fixture.sent().len()), (7, 7), "{asked:?}");
@@ -347,7 +499,13 @@ async fn sends_all_questions_after_queue_overflow() {
 
 #[tokio::test]
 async fn closes_entry_even_if_states_are_skipped() {
-    let states = [S::Approved, S::Permitted, S::Claimed, S::Indeterminate, S::Settled];
+    let states = [
+        S::Approved,
+        S::Permitted,
+        S::Claimed,
+        S::Indeterminate,
+        S::Settled,
+    ];
     let mut slow = Fixture::new(8);
     slow.ledger.put(awaiting_approval("act-1"));
     slow.follower.step().await.unwrap();
@@ -358,7 +516,15 @@ async fn closes_entry_even_if_states_are_skipped() {
         slow.settled().await;
     }
     let says: Vec<_> = slow.sent().into_iter().map(|(kind, _)| kind).collect();
-    assert_eq!(says, [MessageKind::Ask, MessageKind::Answered, MessageKind::Page, MessageKind::Over]);
+    assert_eq!(
+        says,
+        [
+            MessageKind::Ask,
+            MessageKind::Answered,
+            MessageKind::Page,
+            MessageKind::Over
+        ]
+    );
 
     let mut fast = Fixture::new(8);
     fast.ledger.put(awaiting_approval("act-1"));

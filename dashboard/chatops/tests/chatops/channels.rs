@@ -40,15 +40,33 @@ fn bot(mock: &MockServer) -> SlackDelivery {
 
 fn slack(transport: Transport) -> SlackDelivery {
     let client = Arc::new(SlackClient::new(quick_http(), transport));
-    SlackDelivery { client, key: Some(ButtonKey::new(&[1; 32])), dashboard: dashboard(), clock: clock() }
+    SlackDelivery {
+        client,
+        key: Some(ButtonKey::new(&[1; 32])),
+        dashboard: dashboard(),
+        clock: clock(),
+    }
 }
 
 fn teams(mock: &MockServer) -> TeamsDelivery {
-    TeamsDelivery::new(quick_http(), &Secret::new(mock.url("/teams")), dashboard(), clock()).unwrap()
+    TeamsDelivery::new(
+        quick_http(),
+        &Secret::new(mock.url("/teams")),
+        dashboard(),
+        clock(),
+    )
+    .unwrap()
 }
 
 fn pagerduty(mock: &MockServer) -> PagerDutyDelivery {
-    PagerDutyDelivery::new(quick_http(), &mock.url("/pagerduty"), Secret::new(ROUTING_KEY), dashboard(), clock()).unwrap()
+    PagerDutyDelivery::new(
+        quick_http(),
+        &mock.url("/pagerduty"),
+        Secret::new(ROUTING_KEY),
+        dashboard(),
+        clock(),
+    )
+    .unwrap()
 }
 
 fn subject(entry: LedgerEntry) -> Subject {
@@ -67,28 +85,70 @@ fn answered() -> Subject {
 async fn bot_posts_and_updates_messages() {
     let mock = MockServer::start().await;
     let slack = bot(&mock);
-    let post = slack.send(MessageKind::Ask, &question(), 4, None).await.unwrap().unwrap();
+    let post = slack
+        .send(MessageKind::Ask, &question(), 4, None)
+        .await
+        .unwrap()
+        .unwrap();
     let sent = mock.sent("/api/chat.postMessage").remove(0);
-    assert_eq!((sent.bearer.as_deref(), sent.content_type.as_str()), (Some("xoxb-1"), "application/json; charset=utf-8"));
+    assert_eq!(
+        (sent.bearer.as_deref(), sent.content_type.as_str()),
+        (Some("xoxb-1"), "application/json; charset=utf-8")
+    );
     check_body(&sent.body);
-    let quiet = ["mrkdwn", "link_names", "unfurl_links", "unfurl_media"].map(|key| sent.body[key].clone());
-    assert_eq!((quiet, &sent.body["channel"]), ([json!(false), json!(false), json!(false), json!(false)], &json!("C1AB")));
+    let quiet =
+        ["mrkdwn", "link_names", "unfurl_links", "unfurl_media"].map(|key| sent.body[key].clone());
+    assert_eq!(
+        (quiet, &sent.body["channel"]),
+        (
+            [json!(false), json!(false), json!(false), json!(false)],
+            &json!("C1AB")
+        )
+    );
 
-    assert_eq!(slack.send(MessageKind::Answered, &answered(), 4, Some(&post)).await, Ok(Some(post.clone())));
+    assert_eq!(
+        slack
+            .send(MessageKind::Answered, &answered(), 4, Some(&post))
+            .await,
+        Ok(Some(post.clone()))
+    );
     let sent = mock.sent("/api/chat.update").remove(0);
     check_body(&sent.body);
-    assert_eq!((&sent.body["channel"], &sent.body["ts"]), (&json!("C1AB"), &json!(post.ts)));
+    assert_eq!(
+        (&sent.body["channel"], &sent.body["ts"]),
+        (&json!("C1AB"), &json!(post.ts))
+    );
     // A page is a new message, because people are not notified of updates.
-    slack.send(MessageKind::Page, &subject(moved(awaiting_approval("act-7"), EntryState::Indeterminate)), 4, Some(&post)).await.unwrap();
+    slack
+        .send(
+            MessageKind::Page,
+            &subject(moved(awaiting_approval("act-7"), EntryState::Indeterminate)),
+            4,
+            Some(&post),
+        )
+        .await
+        .unwrap();
     assert_eq!(mock.sent("/api/chat.postMessage").len(), 2);
 }
 
 #[tokio::test]
 async fn reposts_deleted_message() {
     let mock = MockServer::start().await;
-    mock.script("/api/chat.update", 200, None, r#"{"ok":false,"error":"message_not_found"}"#);
-    let old = PostRef { channel: "C1AB".into(), ts: "1.1".into() };
-    let new = bot(&mock).send(MessageKind::Over, &answered(), 4, Some(&old)).await.unwrap().unwrap();
+    mock.script(
+        "/api/chat.update",
+        200,
+        None,
+        r#"{"ok":false,"error":"message_not_found"}"#,
+    );
+    let old = PostRef {
+        channel: "C1AB".into(),
+        ts: "1.1".into(),
+    };
+    let new = bot(&mock)
+        .send(MessageKind::Over, &answered(), 4, Some(&old))
+        .await
+        .unwrap()
+        .unwrap();
     assert_ne!(new, old);
     assert_eq!(mock.sent("/api/chat.postMessage").len(), 1);
 }
@@ -97,25 +157,69 @@ async fn reposts_deleted_message() {
 async fn webhook_returns_no_post_reference() {
     let mock = MockServer::start().await;
     let slack = slack(Transport::webhook(&Secret::new(mock.url("/hook/secret"))).unwrap());
-    assert_eq!(slack.send(MessageKind::Ask, &question(), 4, None).await, Ok(None));
-    assert_eq!(slack.send(MessageKind::Answered, &answered(), 4, None).await, Ok(None));
+    assert_eq!(
+        slack.send(MessageKind::Ask, &question(), 4, None).await,
+        Ok(None)
+    );
+    assert_eq!(
+        slack
+            .send(MessageKind::Answered, &answered(), 4, None)
+            .await,
+        Ok(None)
+    );
     let sent = mock.sent("/hook");
-    assert_eq!((sent.len(), sent[0].bearer.as_deref(), sent[0].body.get("channel")), (2, None, None));
+    assert_eq!(
+        (
+            sent.len(),
+            sent[0].bearer.as_deref(),
+            sent[0].body.get("channel")
+        ),
+        (2, None, None)
+    );
     sent.iter().for_each(|s| check_body(&s.body));
 }
 
 #[tokio::test]
 async fn honours_rate_limit() {
     let mock = MockServer::start().await;
-    mock.script("/api/chat.postMessage", 429, Some(("retry-after", "1".into())), r#"{"ok":false,"error":"ratelimited"}"#);
-    bot(&mock).send(MessageKind::Ask, &question(), 4, None).await.unwrap();
+    mock.script(
+        "/api/chat.postMessage",
+        429,
+        Some(("retry-after", "1".into())),
+        r#"{"ok":false,"error":"ratelimited"}"#,
+    );
+    bot(&mock)
+        .send(MessageKind::Ask, &question(), 4, None)
+        .await
+        .unwrap();
     let sent = mock.sent("/api/chat.postMessage");
     assert_eq!(sent.len(), 2);
-    assert!(sent[1].at - sent[0].at >= Duration::from_millis(990), "{:?}", sent[1].at - sent[0].at);
+    assert!(
+        sent[1].at - sent[0].at >= Duration::from_millis(990),
+        "{:?}",
+        sent[1].at - sent[0].at
+    );
     // A delay that is too long for one call is returned to the caller.
-    mock.script("/api/chat.postMessage", 429, Some(("retry-after", "90".into())), "");
-    let error = bot(&mock).send(MessageKind::Ask, &question(), 4, None).await.unwrap_err();
-    assert!(matches!(error, PortError::Full { retry_after_ms: 90_000, .. }), "{error}");
+    mock.script(
+        "/api/chat.postMessage",
+        429,
+        Some(("retry-after", "90".into())),
+        "",
+    );
+    let error = bot(&mock)
+        .send(MessageKind::Ask, &question(), 4, None)
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(
+            error,
+            PortError::Full {
+                retry_after_ms: 90_000,
+                ..
+            }
+        ),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -125,14 +229,27 @@ async fn retries_with_renewed_bot_token() {
     let write = |token: &str| {
         std::fs::write(&path, token).unwrap();
         let file = std::fs::File::options().write(true).open(&path).unwrap();
-        file.set_modified(std::time::SystemTime::now() - Duration::from_secs(60)).unwrap();
+        file.set_modified(std::time::SystemTime::now() - Duration::from_secs(60))
+            .unwrap();
     };
     write("xoxb-1");
-    let slack = slack(Transport::bot(TokenFile::open(&path).unwrap(), "C1AB", &mock.url("/api/")).unwrap());
-    slack.send(MessageKind::Ask, &question(), 4, None).await.unwrap();
+    let slack =
+        slack(Transport::bot(TokenFile::open(&path).unwrap(), "C1AB", &mock.url("/api/")).unwrap());
+    slack
+        .send(MessageKind::Ask, &question(), 4, None)
+        .await
+        .unwrap();
     write("xoxb-2");
-    mock.script("/api/chat.postMessage", 200, None, r#"{"ok":false,"error":"token_revoked"}"#);
-    slack.send(MessageKind::Ask, &question(), 4, None).await.unwrap();
+    mock.script(
+        "/api/chat.postMessage",
+        200,
+        None,
+        r#"{"ok":false,"error":"token_revoked"}"#,
+    );
+    slack
+        .send(MessageKind::Ask, &question(), 4, None)
+        .await
+        .unwrap();
     let last = mock.sent("/api/chat.postMessage").pop().unwrap();
     assert_eq!(last.bearer.as_deref(), Some("xoxb-2"));
 }
@@ -143,23 +260,45 @@ async fn retries_only_transient_errors() {
     for body in [r#"{"ok":false,"error":"internal_error"}"#, "<html>"] {
         mock.script("/api/chat.postMessage", 200, None, body);
     }
-    bot(&mock).send(MessageKind::Ask, &question(), 4, None).await.unwrap();
+    bot(&mock)
+        .send(MessageKind::Ask, &question(), 4, None)
+        .await
+        .unwrap();
     assert_eq!(mock.sent("/api/chat.postMessage").len(), 3);
 
-    mock.script("/api/chat.postMessage", 200, None, r#"{"ok":false,"error":"invalid_auth"}"#);
-    let error = bot(&mock).send(MessageKind::Ask, &question(), 4, None).await.unwrap_err();
-    assert!(matches!(&error, PortError::Refused { why, .. } if why.contains("invalid_auth")), "{error}");
+    mock.script(
+        "/api/chat.postMessage",
+        200,
+        None,
+        r#"{"ok":false,"error":"invalid_auth"}"#,
+    );
+    let error = bot(&mock)
+        .send(MessageKind::Ask, &question(), 4, None)
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(&error, PortError::Refused { why, .. } if why.contains("invalid_auth")),
+        "{error}"
+    );
     assert_eq!(mock.sent("/api/chat.postMessage").len(), 4);
 }
 
 #[tokio::test]
 async fn a_card_goes_to_the_workflow() {
     let mock = MockServer::start().await;
-    assert_eq!(teams(&mock).send(MessageKind::Ask, &question(), 4, None).await, Ok(None));
+    assert_eq!(
+        teams(&mock)
+            .send(MessageKind::Ask, &question(), 4, None)
+            .await,
+        Ok(None)
+    );
     let sent = mock.sent("/teams").remove(0);
     check_card(&sent.body);
     assert_eq!(sent.content_type, "application/json; charset=utf-8");
-    teams(&mock).send(MessageKind::Gone, &Subject::Gone("act-7".into()), 0, None).await.unwrap();
+    teams(&mock)
+        .send(MessageKind::Gone, &Subject::Gone("act-7".into()), 0, None)
+        .await
+        .unwrap();
     check_card(&mock.sent("/teams")[1].body);
 }
 
@@ -167,21 +306,51 @@ async fn a_card_goes_to_the_workflow() {
 async fn an_alert_is_raised_and_resolved_under_one_key() {
     let mock = MockServer::start().await;
     let pagerduty = pagerduty(&mock);
-    pagerduty.send(MessageKind::Raise, &question(), 4, None).await.unwrap();
-    pagerduty.send(MessageKind::Resolve, &subject(moved(awaiting_approval("act-7"), EntryState::Settled)), 4, None).await.unwrap();
+    pagerduty
+        .send(MessageKind::Raise, &question(), 4, None)
+        .await
+        .unwrap();
+    pagerduty
+        .send(
+            MessageKind::Resolve,
+            &subject(moved(awaiting_approval("act-7"), EntryState::Settled)),
+            4,
+            None,
+        )
+        .await
+        .unwrap();
     let sent = mock.sent("/pagerduty");
     let (raised, resolved) = (&sent[0].body, &sent[1].body);
-    assert_eq!((&raised["routing_key"], &raised["event_action"]), (&json!(ROUTING_KEY), &json!("trigger")));
+    assert_eq!(
+        (&raised["routing_key"], &raised["event_action"]),
+        (&json!(ROUTING_KEY), &json!("trigger"))
+    );
     let payload = &raised["payload"];
     let summary = payload["summary"].as_str().unwrap();
     assert!(summary.contains("restart east/shop/cart") && summary.len() <= 1024);
-    assert_eq!((&payload["severity"], &payload["source"], &payload["component"]), (&json!("error"), &json!("east"), &json!("cart")));
+    assert_eq!(
+        (
+            &payload["severity"],
+            &payload["source"],
+            &payload["component"]
+        ),
+        (&json!("error"), &json!("east"), &json!("cart"))
+    );
     assert_eq!(payload["timestamp"], "2025-10-09T08:53:20Z");
-    assert_eq!(payload["custom_details"]["Why"], "cart leaks memory since 09:40; a restart gives it back");
-    assert_eq!(raised["links"][0]["href"], "https://picket.example/#/entry/act-7");
+    assert_eq!(
+        payload["custom_details"]["Why"],
+        "cart leaks memory since 09:40; a restart gives it back"
+    );
+    assert_eq!(
+        raised["links"][0]["href"],
+        "https://picket.example/#/entry/act-7"
+    );
     let key = raised["dedup_key"].as_str().unwrap();
     assert!(key.contains("act-7") && key.len() <= 255);
-    assert_eq!(*resolved, json!({ "routing_key": ROUTING_KEY, "event_action": "resolve", "dedup_key": key }));
+    assert_eq!(
+        *resolved,
+        json!({ "routing_key": ROUTING_KEY, "event_action": "resolve", "dedup_key": key })
+    );
 }
 
 #[tokio::test]
@@ -190,16 +359,33 @@ async fn retries_pagerduty_on_429_and_5xx_only() {
     for status in [500, 429] {
         mock.script("/pagerduty", status, None, "");
     }
-    pagerduty(&mock).send(MessageKind::Raise, &question(), 4, None).await.unwrap();
+    pagerduty(&mock)
+        .send(MessageKind::Raise, &question(), 4, None)
+        .await
+        .unwrap();
     assert_eq!(mock.sent("/pagerduty").len(), 3);
-    mock.script("/pagerduty", 400, None, r#"{"status":"invalid event","errors":["Length of 'routing_key' is incorrect"]}"#);
-    let error = pagerduty(&mock).send(MessageKind::Raise, &question(), 4, None).await.unwrap_err();
-    assert!(matches!(&error, PortError::Refused { why, .. } if why.contains("400") && why.contains("routing_key")), "{error}");
+    mock.script(
+        "/pagerduty",
+        400,
+        None,
+        r#"{"status":"invalid event","errors":["Length of 'routing_key' is incorrect"]}"#,
+    );
+    let error = pagerduty(&mock)
+        .send(MessageKind::Raise, &question(), 4, None)
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(&error, PortError::Refused { why, .. } if why.contains("400") && why.contains("routing_key")),
+        "{error}"
+    );
     assert_eq!(mock.sent("/pagerduty").len(), 4);
     for down in 0..3 {
         mock.script("/pagerduty", 503, None, &format!("down {down}"));
     }
-    let error = pagerduty(&mock).send(MessageKind::Raise, &question(), 4, None).await.unwrap_err();
+    let error = pagerduty(&mock)
+        .send(MessageKind::Raise, &question(), 4, None)
+        .await
+        .unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
     assert_eq!(mock.sent("/pagerduty").len(), 7);
 }
@@ -207,8 +393,16 @@ async fn retries_pagerduty_on_429_and_5xx_only() {
 #[tokio::test]
 async fn does_not_follow_redirects() {
     let mock = MockServer::start().await;
-    mock.script("/pagerduty", 307, Some(("location", mock.url("/stolen"))), "");
-    let error = pagerduty(&mock).send(MessageKind::Raise, &question(), 4, None).await.unwrap_err();
+    mock.script(
+        "/pagerduty",
+        307,
+        Some(("location", mock.url("/stolen"))),
+        "",
+    );
+    let error = pagerduty(&mock)
+        .send(MessageKind::Raise, &question(), 4, None)
+        .await
+        .unwrap_err();
     assert!(matches!(error, PortError::Refused { .. }), "{error}");
     assert!(mock.sent("/stolen").is_empty());
 }
@@ -216,11 +410,27 @@ async fn does_not_follow_redirects() {
 #[tokio::test]
 async fn connection_error_hides_url() {
     // A free port, so nothing is listening on it.
-    let port = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
-    let http = Http::new(Duration::from_secs(5), RetryLimits { base_ms: 1, cap_ms: 1, attempts: 2 }).unwrap();
+    let port = tokio::net::TcpListener::bind("127.0.0.1:0")
+        .await
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port();
+    let http = Http::new(
+        Duration::from_secs(5),
+        RetryLimits {
+            base_ms: 1,
+            cap_ms: 1,
+            attempts: 2,
+        },
+    )
+    .unwrap();
     let webhook = Secret::new(format!("http://127.0.0.1:{port}/services/secret-part"));
     let teams = TeamsDelivery::new(http, &webhook, dashboard(), clock()).unwrap();
-    let error = teams.send(MessageKind::Ask, &question(), 4, None).await.unwrap_err();
+    let error = teams
+        .send(MessageKind::Ask, &question(), 4, None)
+        .await
+        .unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error:?}");
     assert!(!error.to_string().contains("secret-part"), "{error}");
 }
@@ -228,8 +438,16 @@ async fn connection_error_hides_url() {
 #[test]
 fn rejects_invalid_routing_key() {
     for key in ["", "short", "0123456789abcdef0123456789abcde!"] {
-        let made = PagerDutyDelivery::new(quick_http(), "https://events.pagerduty.com/v2/enqueue", Secret::new(key), dashboard(), clock());
-        let Err(error) = made else { panic!("`{key}` was taken") };
+        let made = PagerDutyDelivery::new(
+            quick_http(),
+            "https://events.pagerduty.com/v2/enqueue",
+            Secret::new(key),
+            dashboard(),
+            clock(),
+        );
+        let Err(error) = made else {
+            panic!("`{key}` was taken")
+        };
         assert!(key.is_empty() || !error.to_string().contains(key));
     }
 }

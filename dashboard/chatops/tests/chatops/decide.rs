@@ -26,7 +26,10 @@ fn send_due(sent_log: &mut SentLog, entry: &LedgerEntry) -> Vec<(Channel, Messag
 }
 
 fn on(sent: &[(Channel, MessageKind)], channel: Channel) -> Vec<MessageKind> {
-    sent.iter().filter(|(c, _)| *c == channel).map(|(_, kind)| *kind).collect()
+    sent.iter()
+        .filter(|(c, _)| *c == channel)
+        .map(|(_, kind)| *kind)
+        .collect()
 }
 
 /// Returns the messages on a channel for each state, starting with the question.
@@ -37,7 +40,10 @@ fn messages_per_state(channel: Channel, first: LedgerEntry, states: &[S]) -> Vec
     for to in states {
         entry = moved(entry, *to);
         all.push(on(&send_due(&mut sent_log, &entry), channel));
-        assert!(send_due(&mut sent_log, &entry).is_empty(), "a message was repeated");
+        assert!(
+            send_due(&mut sent_log, &entry).is_empty(),
+            "a message was repeated"
+        );
     }
     all
 }
@@ -45,34 +51,102 @@ fn messages_per_state(channel: Channel, first: LedgerEntry, states: &[S]) -> Vec
 #[test]
 fn chats_follow_approval_lifecycle() {
     for channel in [Channel::Slack, Channel::Teams] {
-        let sent = messages_per_state(channel, awaiting_approval("a"), &[S::Approved, S::Permitted, S::Claimed, S::Observing, S::Settled]);
-        assert_eq!(sent, [vec![MessageKind::Ask], vec![MessageKind::Answered], vec![], vec![], vec![], vec![MessageKind::Over]]);
-        assert_eq!(messages_per_state(channel, awaiting_approval("a"), &[S::Denied]), [vec![MessageKind::Ask], vec![MessageKind::Over]]);
-        assert_eq!(messages_per_state(channel, awaiting_approval("a"), &[S::Expired]), [vec![MessageKind::Ask], vec![MessageKind::Over]]);
+        let sent = messages_per_state(
+            channel,
+            awaiting_approval("a"),
+            &[
+                S::Approved,
+                S::Permitted,
+                S::Claimed,
+                S::Observing,
+                S::Settled,
+            ],
+        );
+        assert_eq!(
+            sent,
+            [
+                vec![MessageKind::Ask],
+                vec![MessageKind::Answered],
+                vec![],
+                vec![],
+                vec![],
+                vec![MessageKind::Over]
+            ]
+        );
+        assert_eq!(
+            messages_per_state(channel, awaiting_approval("a"), &[S::Denied]),
+            [vec![MessageKind::Ask], vec![MessageKind::Over]]
+        );
+        assert_eq!(
+            messages_per_state(channel, awaiting_approval("a"), &[S::Expired]),
+            [vec![MessageKind::Ask], vec![MessageKind::Over]]
+        );
     }
 }
 
 #[test]
 fn asks_again_for_second_approval() {
-    let sent = messages_per_state(Channel::Slack, awaiting_approval("a"), &[S::Approved, S::Queued, S::AwaitingApproval, S::Cancelled]);
-    assert_eq!(sent, [vec![MessageKind::Ask], vec![MessageKind::Answered], vec![], vec![MessageKind::Ask], vec![MessageKind::Over]]);
+    let sent = messages_per_state(
+        Channel::Slack,
+        awaiting_approval("a"),
+        &[S::Approved, S::Queued, S::AwaitingApproval, S::Cancelled],
+    );
+    assert_eq!(
+        sent,
+        [
+            vec![MessageKind::Ask],
+            vec![MessageKind::Answered],
+            vec![],
+            vec![MessageKind::Ask],
+            vec![MessageKind::Over]
+        ]
+    );
     // The same, if the answer in between was missed.
     let mut sent_log = SentLog::default();
     send_due(&mut sent_log, &awaiting_approval("a"));
-    let again = through(awaiting_approval("a"), &[S::Approved, S::Queued, S::AwaitingApproval]);
-    assert_eq!(on(&send_due(&mut sent_log, &again), Channel::Slack), [MessageKind::AskedAgain, MessageKind::Ask]);
+    let again = through(
+        awaiting_approval("a"),
+        &[S::Approved, S::Queued, S::AwaitingApproval],
+    );
+    assert_eq!(
+        on(&send_due(&mut sent_log, &again), Channel::Slack),
+        [MessageKind::AskedAgain, MessageKind::Ask]
+    );
 }
 
 #[test]
 fn pages_on_each_failure() {
-    let states = [S::Approved, S::Permitted, S::Claimed, S::Indeterminate, S::Undoing, S::UndoFailed, S::Settled];
-    let sent = messages_per_state(Channel::Slack, low_severity(awaiting_approval("a")), &states);
-    assert_eq!(sent[4..], [vec![MessageKind::Page], vec![MessageKind::Answered], vec![MessageKind::Page], vec![MessageKind::Over]]);
+    let states = [
+        S::Approved,
+        S::Permitted,
+        S::Claimed,
+        S::Indeterminate,
+        S::Undoing,
+        S::UndoFailed,
+        S::Settled,
+    ];
+    let sent = messages_per_state(
+        Channel::Slack,
+        low_severity(awaiting_approval("a")),
+        &states,
+    );
+    assert_eq!(
+        sent[4..],
+        [
+            vec![MessageKind::Page],
+            vec![MessageKind::Answered],
+            vec![MessageKind::Page],
+            vec![MessageKind::Over]
+        ]
+    );
     // The buttons of a question are removed even if its answer was missed.
     let mut sent_log = SentLog::default();
     send_due(&mut sent_log, &low_severity(awaiting_approval("a")));
     let lost = through(low_severity(awaiting_approval("a")), &states[..4]);
-    assert_eq!(on(&send_due(&mut sent_log, &lost), Channel::Slack), [MessageKind::Answered, MessageKind::Page]);
+    assert_eq!(
+        on(&send_due(&mut sent_log, &lost), Channel::Slack),
+        [MessageKind::Answered, MessageKind::Page]
+    );
 }
 
 #[test]
@@ -80,58 +154,159 @@ fn sends_nothing_if_no_person_is_needed() {
     let quiet = low_severity(moved(awaiting_approval("a"), S::Permitted));
     assert_eq!(send_due(&mut SentLog::default(), &quiet), []);
     for state in S::ALL.into_iter().filter(|s| s.is_terminal()) {
-        assert_eq!(send_due(&mut SentLog::default(), &moved(awaiting_approval("a"), state)), [], "{state:?}");
+        assert_eq!(
+            send_due(
+                &mut SentLog::default(),
+                &moved(awaiting_approval("a"), state)
+            ),
+            [],
+            "{state:?}"
+        );
     }
     // A question is not asked after its deadline.
-    let late = decide(&SentLog::default(), &low_severity(awaiting_approval("a")), START.plus_ms(ANSWER_MS));
+    let late = decide(
+        &SentLog::default(),
+        &low_severity(awaiting_approval("a")),
+        START.plus_ms(ANSWER_MS),
+    );
     assert_eq!(late, []);
 }
 
 #[test]
 fn late_regression_pages_until_resolved() {
-    let settled = low_severity(through(awaiting_approval("a"), &[S::Approved, S::Permitted, S::Claimed, S::Observing, S::Settled]));
-    let harmful = LedgerEntry { paging: true, ..settled.clone() };
+    let settled = low_severity(through(
+        awaiting_approval("a"),
+        &[
+            S::Approved,
+            S::Permitted,
+            S::Claimed,
+            S::Observing,
+            S::Settled,
+        ],
+    ));
+    let harmful = LedgerEntry {
+        paging: true,
+        ..settled.clone()
+    };
     let mut sent_log = SentLog::default();
     assert_eq!(send_due(&mut sent_log, &settled), []);
     assert_eq!(
         send_due(&mut sent_log, &harmful),
-        [(Channel::Slack, MessageKind::Page), (Channel::Teams, MessageKind::Page), (Channel::PagerDuty, MessageKind::Raise)]
+        [
+            (Channel::Slack, MessageKind::Page),
+            (Channel::Teams, MessageKind::Page),
+            (Channel::PagerDuty, MessageKind::Raise)
+        ]
     );
     assert_eq!(send_due(&mut sent_log, &harmful), [], "once is enough");
     assert_eq!(
         send_due(&mut sent_log, &settled),
-        [(Channel::Slack, MessageKind::Over), (Channel::Teams, MessageKind::Over), (Channel::PagerDuty, MessageKind::Resolve)]
+        [
+            (Channel::Slack, MessageKind::Over),
+            (Channel::Teams, MessageKind::Over),
+            (Channel::PagerDuty, MessageKind::Resolve)
+        ]
     );
 }
 
 #[test]
 fn severe_or_failed_action_opens_one_alert() {
-    let sent =
-        messages_per_state(Channel::PagerDuty, awaiting_approval("a"), &[S::Approved, S::Permitted, S::Claimed, S::Observing, S::Settled]);
-    assert_eq!(sent, [vec![MessageKind::Raise], vec![], vec![], vec![], vec![], vec![MessageKind::Resolve]]);
+    let sent = messages_per_state(
+        Channel::PagerDuty,
+        awaiting_approval("a"),
+        &[
+            S::Approved,
+            S::Permitted,
+            S::Claimed,
+            S::Observing,
+            S::Settled,
+        ],
+    );
+    assert_eq!(
+        sent,
+        [
+            vec![MessageKind::Raise],
+            vec![],
+            vec![],
+            vec![],
+            vec![],
+            vec![MessageKind::Resolve]
+        ]
+    );
     let sent = messages_per_state(
         Channel::PagerDuty,
         low_severity(awaiting_approval("a")),
-        &[S::Approved, S::Permitted, S::Claimed, S::Indeterminate, S::Undoing, S::UndoFailed, S::Failed],
+        &[
+            S::Approved,
+            S::Permitted,
+            S::Claimed,
+            S::Indeterminate,
+            S::Undoing,
+            S::UndoFailed,
+            S::Failed,
+        ],
     );
     assert_eq!(sent[..4], [vec![], vec![], vec![], vec![]]);
-    assert_eq!(sent[4..], [vec![MessageKind::Raise], vec![MessageKind::Resolve], vec![MessageKind::Raise], vec![MessageKind::Resolve]]);
+    assert_eq!(
+        sent[4..],
+        [
+            vec![MessageKind::Raise],
+            vec![MessageKind::Resolve],
+            vec![MessageKind::Raise],
+            vec![MessageKind::Resolve]
+        ]
+    );
     // If an action of high severity goes wrong, its open alert is updated.
     let sent = messages_per_state(
         Channel::PagerDuty,
         awaiting_approval("a"),
-        &[S::Approved, S::Claimed, S::Indeterminate, S::Undoing, S::UndoFailed, S::Settled],
+        &[
+            S::Approved,
+            S::Claimed,
+            S::Indeterminate,
+            S::Undoing,
+            S::UndoFailed,
+            S::Settled,
+        ],
     );
-    assert_eq!(sent[2..], [vec![], vec![MessageKind::Raise], vec![], vec![MessageKind::Raise], vec![MessageKind::Resolve]]);
+    assert_eq!(
+        sent[2..],
+        [
+            vec![],
+            vec![MessageKind::Raise],
+            vec![],
+            vec![MessageKind::Raise],
+            vec![MessageKind::Resolve]
+        ]
+    );
 }
 
 #[test]
 fn alerts_by_severity_but_not_for_undo() {
-    for (severity, expected) in [(Severity::One, 1), (Severity::Two, 1), (Severity::Three, 0), (Severity::Four, 0)] {
-        let entry = LedgerEntry { severity, ..awaiting_approval("a") };
-        assert_eq!(on(&send_due(&mut SentLog::default(), &entry), Channel::PagerDuty).len(), expected, "{severity}");
+    for (severity, expected) in [
+        (Severity::One, 1),
+        (Severity::Two, 1),
+        (Severity::Three, 0),
+        (Severity::Four, 0),
+    ] {
+        let entry = LedgerEntry {
+            severity,
+            ..awaiting_approval("a")
+        };
+        assert_eq!(
+            on(
+                &send_due(&mut SentLog::default(), &entry),
+                Channel::PagerDuty
+            )
+            .len(),
+            expected,
+            "{severity}"
+        );
     }
-    let child = LedgerEntry { parent: Some("a".into()), ..moved(awaiting_approval("b"), S::Permitted) };
+    let child = LedgerEntry {
+        parent: Some("a".into()),
+        ..moved(awaiting_approval("b"), S::Permitted)
+    };
     assert_eq!(send_due(&mut SentLog::default(), &child), []);
 }
 
@@ -139,15 +314,25 @@ fn alerts_by_severity_but_not_for_undo() {
 fn closes_removed_entry_on_all_channels() {
     let mut sent_log = SentLog::default();
     send_due(&mut sent_log, &awaiting_approval("a"));
-    let says: Vec<_> = decide_gone(&sent_log, &"a".into()).into_iter().map(|out| (out.channel, out.kind)).collect();
+    let says: Vec<_> = decide_gone(&sent_log, &"a".into())
+        .into_iter()
+        .map(|out| (out.channel, out.kind))
+        .collect();
     assert_eq!(
         says,
-        [(Channel::Slack, MessageKind::Gone), (Channel::Teams, MessageKind::Gone), (Channel::PagerDuty, MessageKind::Resolve)]
+        [
+            (Channel::Slack, MessageKind::Gone),
+            (Channel::Teams, MessageKind::Gone),
+            (Channel::PagerDuty, MessageKind::Resolve)
+        ]
     );
     for out in decide_gone(&sent_log, &"a".into()) {
         sent_log.record(&out, false, None);
     }
-    assert_eq!((decide_gone(&sent_log, &"a".into()), sent_log.ids().count()), (vec![], 0));
+    assert_eq!(
+        (decide_gone(&sent_log, &"a".into()), sent_log.ids().count()),
+        (vec![], 0)
+    );
 }
 
 #[test]
@@ -163,25 +348,44 @@ fn sent_messages_survive_restart() {
     let store = Store::open(&path).unwrap();
     assert_eq!(store.read(|sent_log| decide(sent_log, &entry, START)), []);
     // The record of a channel that is no longer configured is removed.
-    store.change(|sent_log| sent_log.retain_channels(&[Channel::Teams])).unwrap();
-    let left: Vec<_> = store.read(|sent_log| decide_gone(sent_log, &"a".into())).into_iter().map(|out| out.channel).collect();
+    store
+        .change(|sent_log| sent_log.retain_channels(&[Channel::Teams]))
+        .unwrap();
+    let left: Vec<_> = store
+        .read(|sent_log| decide_gone(sent_log, &"a".into()))
+        .into_iter()
+        .map(|out| out.channel)
+        .collect();
     assert_eq!(left, [Channel::Teams]);
     std::fs::write(&path, b"{\"entries\":7}").unwrap();
-    let Err(PortError::Damaged { why, .. }) = Store::open(&path) else { panic!("it must be refused") };
+    let Err(PortError::Damaged { why, .. }) = Store::open(&path) else {
+        panic!("it must be refused")
+    };
     assert!(why.contains("move it away"), "{why}");
 }
 
 #[test]
 fn full_record_evicts_oldest() {
     let mut sent_log = SentLog::default();
-    let out = |n: usize| Outgoing { channel: Channel::Slack, kind: MessageKind::Ask, entry: format!("act-{n}").into(), step: 1 };
-    let forgotten: Vec<_> = (0..=ENTRIES_MAX).filter_map(|n| sent_log.record(&out(n), false, None)).collect();
-    assert_eq!((forgotten, sent_log.ids().count()), (vec![EntryId::from("act-0")], ENTRIES_MAX));
+    let out = |n: usize| Outgoing {
+        channel: Channel::Slack,
+        kind: MessageKind::Ask,
+        entry: format!("act-{n}").into(),
+        step: 1,
+    };
+    let forgotten: Vec<_> = (0..=ENTRIES_MAX)
+        .filter_map(|n| sent_log.record(&out(n), false, None))
+        .collect();
+    assert_eq!(
+        (forgotten, sent_log.ids().count()),
+        (vec![EntryId::from("act-0")], ENTRIES_MAX)
+    );
 }
 
 proptest! {
-    /// For any valid sequence of states, even if the bridge misses some of them: no message is sent twice, every question and page that
-    /// the bridge sees is sent, and nothing stays open at the end.
+    /// For any valid sequence of states, even if the bridge misses some of them: no message is sent
+    /// twice, every question and page that the bridge sees is sent, and nothing stays open at the
+    /// end.
     #[test]
     fn any_history_is_reported_and_closed(events in proptest::collection::vec(0usize..19, 0..40), missed in proptest::collection::vec(any::<bool>(), 40), severity in 1u8..=4) {
         let mut entry = LedgerEntry { severity: Severity::try_from(severity).unwrap(), ..awaiting_approval("a") };

@@ -18,8 +18,13 @@ pub const ANSWER_MS: i64 = 15 * 60_000;
 
 /// Creates an entry that waits for approval.
 pub fn awaiting_approval(id: &str) -> LedgerEntry {
-    let action = Action { service: ServiceId::new("east", "shop", "cart"), remediation: Remediation::RolloutRestart };
-    let work = Work::Do { action: action.clone() };
+    let action = Action {
+        service: ServiceId::new("east", "shop", "cart"),
+        remediation: Remediation::RolloutRestart,
+    };
+    let work = Work::Do {
+        action: action.clone(),
+    };
     LedgerEntry {
         id: id.into(),
         state: EntryState::AwaitingApproval,
@@ -63,11 +68,17 @@ pub fn awaiting_approval(id: &str) -> LedgerEntry {
 
 /// Moves an entry to the next state, as the coordinator would.
 pub fn moved(mut entry: LedgerEntry, to: EntryState) -> LedgerEntry {
-    let at = entry.history.last().map_or(START, |(at, _)| at.plus_ms(1000));
+    let at = entry
+        .history
+        .last()
+        .map_or(START, |(at, _)| at.plus_ms(1000));
     entry.state = to;
     entry.history.push((at, to));
     entry.deadline = (to == EntryState::AwaitingApproval).then(|| at.plus_ms(ANSWER_MS));
-    entry.paging = matches!(to, EntryState::Inconclusive | EntryState::Indeterminate | EntryState::UndoFailed);
+    entry.paging = matches!(
+        to,
+        EntryState::Inconclusive | EntryState::Indeterminate | EntryState::UndoFailed
+    );
     entry
 }
 
@@ -78,5 +89,8 @@ pub fn through(entry: LedgerEntry, states: &[EntryState]) -> LedgerEntry {
 
 /// Lowers the severity, so that the entry alone opens no alert.
 pub fn low_severity(entry: LedgerEntry) -> LedgerEntry {
-    LedgerEntry { severity: Severity::Three, ..entry }
+    LedgerEntry {
+        severity: Severity::Three,
+        ..entry
+    }
 }

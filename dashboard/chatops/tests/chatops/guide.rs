@@ -9,8 +9,15 @@ const GUIDE: &str = include_str!("../../../../docs/chatops.md");
 
 #[test]
 fn example_settings_are_valid() {
-    let block = GUIDE.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
-    let text = block.replace("${TEAMS_WORKFLOW_URL}", "https://prod-1.logic.example/workflows/w");
+    let block = GUIDE
+        .split("```yaml\n")
+        .nth(1)
+        .and_then(|rest| rest.split("```").next())
+        .unwrap();
+    let text = block.replace(
+        "${TEAMS_WORKFLOW_URL}",
+        "https://prod-1.logic.example/workflows/w",
+    );
     let settings: ChatOpsSettings = serde_saphyr::from_str(&text).unwrap();
     assert_eq!(settings.problems("chatops"), []);
     assert_eq!(settings.slack.people.len(), 2);
@@ -19,8 +26,14 @@ fn example_settings_are_valid() {
 #[test]
 fn example_answer_settings_are_valid() {
     let guide = include_str!("../../../../docs/alerts.md");
-    let block = guide.split("```yaml\n").find(|block| block.starts_with("answers:")).and_then(|rest| rest.split("```").next()).unwrap();
-    let text = format!("slack: {{ bot_token_file: /run/secrets/slack-bot-token, channel: C012AB3CD }}\n{block}");
+    let block = guide
+        .split("```yaml\n")
+        .find(|block| block.starts_with("answers:"))
+        .and_then(|rest| rest.split("```").next())
+        .unwrap();
+    let text = format!(
+        "slack: {{ bot_token_file: /run/secrets/slack-bot-token, channel: C012AB3CD }}\n{block}"
+    );
     let settings: ChatOpsSettings = serde_saphyr::from_str(&text).unwrap();
     assert_eq!(settings.problems("chatops"), []);
     assert!(!settings.answers.is_off());
@@ -28,17 +41,32 @@ fn example_answer_settings_are_valid() {
 
 #[test]
 fn manifest_names_interaction_route() {
-    let manifest = GUIDE.split("```yaml\n").nth(2).and_then(|rest| rest.split("```").next()).unwrap();
+    let manifest = GUIDE
+        .split("```yaml\n")
+        .nth(2)
+        .and_then(|rest| rest.split("```").next())
+        .unwrap();
     let manifest: serde_json::Value = serde_saphyr::from_str(manifest).unwrap();
-    let url = manifest["settings"]["interactivity"]["request_url"].as_str().unwrap();
+    let url = manifest["settings"]["interactivity"]["request_url"]
+        .as_str()
+        .unwrap();
     assert!(url.ends_with("/slack/interactions"), "{url}");
-    assert_eq!(manifest["oauth_config"]["scopes"]["bot"], serde_json::json!(["chat:write"]));
+    assert_eq!(
+        manifest["oauth_config"]["scopes"]["bot"],
+        serde_json::json!(["chat:write"])
+    );
     // The link button must not approve or deny.
-    assert_eq!(picket_chatops::slack::button::Verb::of_action(OPEN_ACTION_ID), None);
+    assert_eq!(
+        picket_chatops::slack::button::Verb::of_action(OPEN_ACTION_ID),
+        None
+    );
 }
 
 fn sources(folder: &Path, into: &mut String) {
-    for entry in std::fs::read_dir(folder).unwrap().map(|e| e.unwrap().path()) {
+    for entry in std::fs::read_dir(folder)
+        .unwrap()
+        .map(|e| e.unwrap().path())
+    {
         if entry.is_dir() {
             sources(&entry, into);
         } else {
@@ -49,14 +77,21 @@ fn sources(folder: &Path, into: &mut String) {
 
 fn metrics(text: &str) -> BTreeSet<String> {
     let is_name = |c: char| c.is_ascii_lowercase() || c == '_';
-    let starts = text.match_indices("picket_chatops_").map(|(at, _)| &text[at..]);
-    starts.map(|rest| rest.chars().take_while(|c| is_name(*c)).collect()).collect()
+    let starts = text
+        .match_indices("picket_chatops_")
+        .map(|(at, _)| &text[at..]);
+    starts
+        .map(|rest| rest.chars().take_while(|c| is_name(*c)).collect())
+        .collect()
 }
 
 #[test]
 fn the_guide_names_every_metric_and_no_other() {
     let mut code = String::new();
-    sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut code);
+    sources(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("src"),
+        &mut code,
+    );
     assert!(!metrics(&code).is_empty());
     assert_eq!(metrics(&code), metrics(GUIDE));
 }

@@ -2,7 +2,9 @@
 //! as the coordinator would.
 
 use super::entries::moved;
-use picket_core::coordination::{Answer, Command, CoordinatorStatus, Decision, LedgerChange, LedgerEntry, StopView, WatchPage};
+use picket_core::coordination::{
+    Answer, Command, CoordinatorStatus, Decision, LedgerChange, LedgerEntry, StopView, WatchPage,
+};
 use picket_core::ids::RequestId;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
@@ -39,12 +41,20 @@ struct Inner {
 
 impl Ledger {
     pub fn new() -> Self {
-        Self { who: "reader".into(), inner: Arc::default(), changed: Arc::default(), held: Arc::new(watch::channel(false).0) }
+        Self {
+            who: "reader".into(),
+            inner: Arc::default(),
+            changed: Arc::default(),
+            held: Arc::new(watch::channel(false).0),
+        }
     }
 
     /// Returns the same ledger for another person.
     pub fn as_person(&self, who: &str) -> Self {
-        Self { who: who.into(), ..self.clone() }
+        Self {
+            who: who.into(),
+            ..self.clone()
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -111,31 +121,59 @@ impl Inner {
     fn put(&mut self, entry: LedgerEntry) {
         self.revision += 1;
         self.entries.insert(entry.id.to_string(), entry.clone());
-        self.changes.push(LedgerChange { revision: self.revision, entry, permit: None });
+        self.changes.push(LedgerChange {
+            revision: self.revision,
+            entry,
+            permit: None,
+        });
     }
 
     fn decide(&mut self, who: &str, command: &Command) -> Answer {
-        let refused = |why: String| Answer::Refused { violations: vec![Violation::new(LimitRule::NotAllowed, None, why)] };
+        let refused = |why: String| Answer::Refused {
+            violations: vec![Violation::new(LimitRule::NotAllowed, None, why)],
+        };
         let id = match command {
             Command::Approve { entry, .. } | Command::Deny { entry, .. } => entry.to_string(),
             other => return refused(format!("not in this script: {other:?}")),
         };
-        let Some(entry) = self.entries.get(&id).cloned() else { return refused(format!("{id} is not in the ledger")) };
+        let Some(entry) = self.entries.get(&id).cloned() else {
+            return refused(format!("{id} is not in the ledger"));
+        };
         if entry.state != EntryState::AwaitingApproval {
             return refused(format!("{id} is {:?}, not AwaitingApproval", entry.state));
         }
         let moved = match command {
-            Command::Approve { stop_epoch, .. } if *stop_epoch != self.stop.epoch => return refused("the consent is void".into()),
-            Command::Approve { digest, .. } if *digest != entry.digest => return refused("another act than the one that was shown".into()),
-            Command::Approve { .. } if self.two_people && entry.first_approved_by.is_none() => {
-                let half = LedgerEntry { first_approved_by: Some(format!("human:{who}")), ..entry };
-                self.put(half);
-                return Answer::Decided { entry: id.as_str().into(), decision: Decision::AwaitingApproval };
+            Command::Approve { stop_epoch, .. } if *stop_epoch != self.stop.epoch => {
+                return refused("the consent is void".into());
             }
-            Command::Approve { .. } => LedgerEntry { approved_by: Some(format!("human:{who}")), ..moved(entry, EntryState::Approved) },
+            Command::Approve { digest, .. } if *digest != entry.digest => {
+                return refused("another act than the one that was shown".into());
+            }
+            Command::Approve { .. } if self.two_people && entry.first_approved_by.is_none() => {
+                let half = LedgerEntry {
+                    first_approved_by: Some(format!("human:{who}")),
+                    ..entry
+                };
+                self.put(half);
+                return Answer::Decided {
+                    entry: id.as_str().into(),
+                    decision: Decision::AwaitingApproval,
+                };
+            }
+            Command::Approve { .. } => LedgerEntry {
+                approved_by: Some(format!("human:{who}")),
+                ..moved(entry, EntryState::Approved)
+            },
             Command::Deny { why, .. } => {
-                let said = Violation::new(LimitRule::DeniedByHuman, None, format!("human:{who}: {why}"));
-                LedgerEntry { violations: vec![said], ..moved(entry, EntryState::Denied) }
+                let said = Violation::new(
+                    LimitRule::DeniedByHuman,
+                    None,
+                    format!("human:{who}: {why}"),
+                );
+                LedgerEntry {
+                    violations: vec![said],
+                    ..moved(entry, EntryState::Denied)
+                }
             }
             _ => unreachable!(),
         };
@@ -148,10 +186,15 @@ impl Coordinator for Ledger {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         {
             let mut inner = self.lock();
-            inner.commands.push((self.who.clone(), request_id.clone(), command.clone()));
+            inner
+                .commands
+                .push((self.who.clone(), request_id.clone(), command.clone()));
             if inner.fail_next > 0 {
                 inner.fail_next -= 1;
-                return Err(PortError::Unavailable { what: "the coordinator".into(), why: "no leader".into() });
+                return Err(PortError::Unavailable {
+                    what: "the coordinator".into(),
+                    why: "no leader".into(),
+                });
             }
         }
         self.held.subscribe().wait_for(|held| !held).await.unwrap();
@@ -194,15 +237,27 @@ impl Coordinator for Ledger {
     async fn entries(&self, settled_max: usize) -> PortResult<Vec<LedgerEntry>> {
         let mut inner = self.lock();
         inner.whole_readings += 1;
-        let (over, open): (Vec<_>, Vec<_>) = inner.entries.values().cloned().partition(LedgerEntry::is_over);
+        let (over, open): (Vec<_>, Vec<_>) = inner
+            .entries
+            .values()
+            .cloned()
+            .partition(LedgerEntry::is_over);
         let skipped = over.len().saturating_sub(settled_max);
-        Ok(open.into_iter().chain(over.into_iter().skip(skipped)).collect())
+        Ok(open
+            .into_iter()
+            .chain(over.into_iter().skip(skipped))
+            .collect())
     }
 
     async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
         let page = |inner: &Inner| WatchPage {
             now: None,
-            changes: inner.changes.iter().filter(|c| c.revision > revision).cloned().collect(),
+            changes: inner
+                .changes
+                .iter()
+                .filter(|c| c.revision > revision)
+                .cloned()
+                .collect(),
             revision: inner.revision,
             compacted: revision < inner.forgotten,
         };

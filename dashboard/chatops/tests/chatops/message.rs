@@ -36,7 +36,16 @@ fn dashboard() -> Dashboard {
 
 fn shown(kind: MessageKind, entry: &LedgerEntry) -> Value {
     let (key, dashboard) = (ButtonKey::new(&[7; 32]), dashboard());
-    let message = message(kind, entry, MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: START });
+    let message = message(
+        kind,
+        entry,
+        MessageContext {
+            key: Some(&key),
+            dashboard: &dashboard,
+            stop_epoch: 4,
+            now: START,
+        },
+    );
     message.to_post(Some("C1AB"))
 }
 
@@ -72,7 +81,10 @@ fn buttons_carry_signed_question() {
     for verb in [Verb::Approve, Verb::Deny] {
         let value = value_of(&body["blocks"], verb.action_id()).unwrap();
         let question = key.verify(verb, &value, START).unwrap();
-        assert_eq!((question.entry, question.digest, question.stop_epoch), (entry.id.clone(), entry.digest.clone(), 4));
+        assert_eq!(
+            (question.entry, question.digest, question.stop_epoch),
+            (entry.id.clone(), entry.digest.clone(), 4)
+        );
         assert_eq!(question.expires, START.plus_ms(ANSWER_MS));
     }
 }
@@ -80,52 +92,110 @@ fn buttons_carry_signed_question() {
 #[test]
 fn buttons_require_question_and_listener() {
     for kind in KINDS {
-        let has = value_of(&shown(kind, &awaiting_approval("act-7"))["blocks"], "picket_approve").is_some();
+        let has = value_of(
+            &shown(kind, &awaiting_approval("act-7"))["blocks"],
+            "picket_approve",
+        )
+        .is_some();
         assert_eq!(has, kind == MessageKind::Ask, "{kind:?}");
     }
     let dashboard = dashboard();
     let deaf = message(
         MessageKind::Ask,
         &awaiting_approval("act-7"),
-        MessageContext { key: None, dashboard: &dashboard, stop_epoch: 4, now: START },
+        MessageContext {
+            key: None,
+            dashboard: &dashboard,
+            stop_epoch: 4,
+            now: START,
+        },
     );
     assert_eq!(value_of(&json!(deaf.blocks), "picket_approve"), None);
 }
 
 #[test]
 fn shows_approver_and_outcome() {
-    let approved = LedgerEntry { approved_by: Some("human:kim".into()), ..moved(awaiting_approval("act-7"), EntryState::Approved) };
+    let approved = LedgerEntry {
+        approved_by: Some("human:kim".into()),
+        ..moved(awaiting_approval("act-7"), EntryState::Approved)
+    };
     let text = all_text(&shown(MessageKind::Answered, &approved));
-    assert!(text.contains("Approved: restart") && text.contains("human:kim") && text.contains("08:53:21 UTC"), "{text}");
+    assert!(
+        text.contains("Approved: restart")
+            && text.contains("human:kim")
+            && text.contains("08:53:21 UTC"),
+        "{text}"
+    );
 
     let why = Violation::new(LimitRule::DeniedByHuman, None, "human:lee: not today");
-    let denied = LedgerEntry { violations: vec![why], ..moved(awaiting_approval("act-7"), EntryState::Denied) };
+    let denied = LedgerEntry {
+        violations: vec![why],
+        ..moved(awaiting_approval("act-7"), EntryState::Denied)
+    };
     let text = all_text(&shown(MessageKind::Over, &denied));
-    assert!(text.contains("Denied: restart") && text.contains("Denied by\nhuman:lee: not today"), "{text}");
+    assert!(
+        text.contains("Denied: restart") && text.contains("Denied by\nhuman:lee: not today"),
+        "{text}"
+    );
 
-    let outcome = Some(Outcome::Recovered { why: "p95 190 ms, was 900 ms".into() });
+    let outcome = Some(Outcome::Recovered {
+        why: "p95 190 ms, was 900 ms".into(),
+    });
     let settled = LedgerEntry {
         outcome,
-        ..through(approved, &[EntryState::Permitted, EntryState::Claimed, EntryState::Observing, EntryState::Settled])
+        ..through(
+            approved,
+            &[
+                EntryState::Permitted,
+                EntryState::Claimed,
+                EntryState::Observing,
+                EntryState::Settled,
+            ],
+        )
     };
     let text = all_text(&shown(MessageKind::Over, &settled));
-    assert!(text.contains("Fixed: restart") && text.contains("recovered: p95 190 ms, was 900 ms") && text.contains("human:kim"), "{text}");
+    assert!(
+        text.contains("Fixed: restart")
+            && text.contains("recovered: p95 190 ms, was 900 ms")
+            && text.contains("human:kim"),
+        "{text}"
+    );
 
-    let no_effect = LedgerEntry { outcome: Some(Outcome::NoEffect { why: "p95 is still 900 ms".into() }), ..settled };
+    let no_effect = LedgerEntry {
+        outcome: Some(Outcome::NoEffect {
+            why: "p95 is still 900 ms".into(),
+        }),
+        ..settled
+    };
     let text = all_text(&shown(MessageKind::Over, &no_effect));
-    assert!(text.contains("No effect: restart") && text.contains("p95 is still 900 ms"), "{text}");
+    assert!(
+        text.contains("No effect: restart") && text.contains("p95 is still 900 ms"),
+        "{text}"
+    );
 }
 
 #[test]
 fn page_includes_report() {
-    let report = Some(Report::CannotTell { why: "the version before is gone".into(), landed: None, fenced: true });
+    let report = Some(Report::CannotTell {
+        why: "the version before is gone".into(),
+        landed: None,
+        fenced: true,
+    });
     let lost = LedgerEntry {
         report,
-        ..through(low_severity(awaiting_approval("act-7")), &[EntryState::Approved, EntryState::Claimed, EntryState::Indeterminate])
+        ..through(
+            low_severity(awaiting_approval("act-7")),
+            &[
+                EntryState::Approved,
+                EntryState::Claimed,
+                EntryState::Indeterminate,
+            ],
+        )
     };
     let text = all_text(&shown(MessageKind::Page, &lost));
     assert!(
-        text.contains("Outcome unknown, please resolve: restart") && text.contains("outcome unknown: the version before is gone"),
+        text.contains("Outcome unknown, please resolve: restart")
+            && text.contains("outcome unknown: the version before is gone"),
         "{text}"
     );
 }
@@ -134,9 +204,14 @@ fn page_includes_report() {
 fn hostile(text: &str) -> LedgerEntry {
     let action = Action {
         service: ServiceId::new(text, text, text),
-        remediation: Remediation::ExpandVolume { claim: text.to_owned(), size_bytes: u64::MAX },
+        remediation: Remediation::ExpandVolume {
+            claim: text.to_owned(),
+            size_bytes: u64::MAX,
+        },
     };
-    let work = Work::Do { action: action.clone() };
+    let work = Work::Do {
+        action: action.clone(),
+    };
     let mut entry = awaiting_approval("act-7");
     entry.digest = work.digest();
     entry.work = work;
@@ -146,8 +221,12 @@ fn hostile(text: &str) -> LedgerEntry {
     entry.proposal.confidence = f64::NAN;
     entry.approved_by = Some(text.to_owned());
     entry.violations = vec![Violation::new(LimitRule::Oscillation, None, text); 20];
-    entry.outcome = Some(Outcome::Regressed { why: text.to_owned() });
-    entry.report = Some(Report::NoEffect { why: text.to_owned() });
+    entry.outcome = Some(Outcome::Regressed {
+        why: text.to_owned(),
+    });
+    entry.report = Some(Report::NoEffect {
+        why: text.to_owned(),
+    });
     entry
 }
 
@@ -182,7 +261,10 @@ fn ephemeral_message_is_escaped() {
     for text in HOSTILE {
         let body = ephemeral(text);
         check_blocks(&body["blocks"]);
-        assert_eq!((&body["response_type"], &body["replace_original"]), (&json!("ephemeral"), &json!(false)));
+        assert_eq!(
+            (&body["response_type"], &body["replace_original"]),
+            (&json!("ephemeral"), &json!(false))
+        );
     }
 }
 
@@ -198,23 +280,38 @@ fn omits_buttons_for_overlong_id() {
 pub fn check_card(body: &Value) {
     assert_eq!(body["type"], "message");
     let attachment = &body["attachments"][0];
-    assert_eq!(attachment["contentType"], "application/vnd.microsoft.card.adaptive");
+    assert_eq!(
+        attachment["contentType"],
+        "application/vnd.microsoft.card.adaptive"
+    );
     let card = &attachment["content"];
-    assert_eq!((&card["type"], &card["version"]), (&json!("AdaptiveCard"), &json!("1.4")));
+    assert_eq!(
+        (&card["type"], &card["version"]),
+        (&json!("AdaptiveCard"), &json!("1.4"))
+    );
     for element in card["body"].as_array().unwrap() {
         match element["type"].as_str().unwrap() {
             "RichTextBlock" => {
                 let inline = &element["inlines"][0];
-                assert!(inline["type"] == "TextRun" && !inline["text"].as_str().unwrap().is_empty(), "{element}");
+                assert!(
+                    inline["type"] == "TextRun" && !inline["text"].as_str().unwrap().is_empty(),
+                    "{element}"
+                );
             }
             "FactSet" => {
                 for fact in element["facts"].as_array().unwrap() {
                     let value = fact["value"].as_str().unwrap();
                     assert!(!fact["title"].as_str().unwrap().is_empty(), "{fact}");
                     for (at, _) in value.match_indices(['[', ']', '*', '_', '`', '(']) {
-                        assert!(at > 0 && value.as_bytes()[at - 1] == b'\\', "Markdown in {value}");
+                        assert!(
+                            at > 0 && value.as_bytes()[at - 1] == b'\\',
+                            "Markdown in {value}"
+                        );
                     }
-                    assert!(!value.contains(['<', '>']) && !value.contains("://"), "{value}");
+                    assert!(
+                        !value.contains(['<', '>']) && !value.contains("://"),
+                        "{value}"
+                    );
                 }
             }
             other => panic!("{other} is none of the elements that read no markup"),
@@ -226,11 +323,25 @@ pub fn check_card(body: &Value) {
 #[test]
 fn card_has_facts_and_dashboard_link() {
     let entry = awaiting_approval("act-7");
-    let body = card(&Summary::of(MessageKind::Ask, &entry, START), &entry.id, &dashboard());
+    let body = card(
+        &Summary::of(MessageKind::Ask, &entry, START),
+        &entry.id,
+        &dashboard(),
+    );
     check_card(&body);
     let card = &body["attachments"][0]["content"];
-    let facts = card["body"].as_array().unwrap().iter().find(|e| e["type"] == "FactSet").unwrap();
-    assert!(facts["facts"].as_array().unwrap().contains(&json!({ "title": "Cause", "value": "memory leak" })));
+    let facts = card["body"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|e| e["type"] == "FactSet")
+        .unwrap();
+    assert!(
+        facts["facts"]
+            .as_array()
+            .unwrap()
+            .contains(&json!({ "title": "Cause", "value": "memory leak" }))
+    );
     let open = json!([{ "type": "Action.OpenUrl", "title": "Open the dashboard", "url": "https://picket.example/#/entry/act-7" }]);
     assert_eq!(card["actions"], open);
 }
@@ -242,7 +353,11 @@ fn card_escapes_telemetry() {
         for text in [text, &long] {
             for kind in KINDS {
                 let entry = hostile(text);
-                check_card(&card(&Summary::of(kind, &entry, START), &entry.id, &dashboard()));
+                check_card(&card(
+                    &Summary::of(kind, &entry, START),
+                    &entry.id,
+                    &dashboard(),
+                ));
             }
         }
     }

@@ -66,9 +66,25 @@ impl MockServer {
     }
 
     /// Scripts the next response at `path`.
-    pub fn script(&self, path: &str, status: u16, header: Option<(&'static str, String)>, body: &str) {
-        let answer = ScriptedResponse { status, header, body: body.to_owned() };
-        self.inner.scripted.lock().unwrap().entry(path.to_owned()).or_default().push_back(answer);
+    pub fn script(
+        &self,
+        path: &str,
+        status: u16,
+        header: Option<(&'static str, String)>,
+        body: &str,
+    ) {
+        let answer = ScriptedResponse {
+            status,
+            header,
+            body: body.to_owned(),
+        };
+        self.inner
+            .scripted
+            .lock()
+            .unwrap()
+            .entry(path.to_owned())
+            .or_default()
+            .push_back(answer);
     }
 
     /// Sets whether all requests to `path` are answered with 503.
@@ -82,7 +98,14 @@ impl MockServer {
 
     /// Returns the requests whose path starts with `path`.
     pub fn sent(&self, path: &str) -> Vec<RecordedRequest> {
-        self.inner.sent.lock().unwrap().iter().filter(|s| s.path.starts_with(path)).cloned().collect()
+        self.inner
+            .sent
+            .lock()
+            .unwrap()
+            .iter()
+            .filter(|s| s.path.starts_with(path))
+            .cloned()
+            .collect()
     }
 
     /// Waits until there are `n` requests whose path starts with `path`.
@@ -97,18 +120,33 @@ impl MockServer {
                 arrived.await;
             }
         });
-        waited.await.unwrap_or_else(|_| panic!("{path}: {n} wanted, {:?} came", self.sent(path)))
+        waited
+            .await
+            .unwrap_or_else(|_| panic!("{path}: {n} wanted, {:?} came", self.sent(path)))
     }
 }
 
-async fn handle(State(inner): State<Arc<Inner>>, uri: Uri, headers: HeaderMap, body: Bytes) -> impl IntoResponse {
-    let text = |name: header::HeaderName| headers.get(name).and_then(|v| v.to_str().ok()).unwrap_or_default().to_owned();
+async fn handle(
+    State(inner): State<Arc<Inner>>,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> impl IntoResponse {
+    let text = |name: header::HeaderName| {
+        headers
+            .get(name)
+            .and_then(|v| v.to_str().ok())
+            .unwrap_or_default()
+            .to_owned()
+    };
     let path = uri.path().to_owned();
     let count = {
         let mut sent = inner.sent.lock().unwrap();
         sent.push(RecordedRequest {
             path: path.clone(),
-            bearer: text(header::AUTHORIZATION).strip_prefix("Bearer ").map(str::to_owned),
+            bearer: text(header::AUTHORIZATION)
+                .strip_prefix("Bearer ")
+                .map(str::to_owned),
             content_type: text(header::CONTENT_TYPE),
             body: serde_json::from_slice(&body).unwrap_or(Value::Null),
             at: Instant::now(),
@@ -116,34 +154,75 @@ async fn handle(State(inner): State<Arc<Inner>>, uri: Uri, headers: HeaderMap, b
         sent.len()
     };
     inner.arrived.notify_waiters();
-    let scripted = inner.scripted.lock().unwrap().get_mut(&path).and_then(VecDeque::pop_front);
-    let is_down = inner.down.lock().unwrap().iter().any(|down| path.starts_with(down));
+    let scripted = inner
+        .scripted
+        .lock()
+        .unwrap()
+        .get_mut(&path)
+        .and_then(VecDeque::pop_front);
+    let is_down = inner
+        .down
+        .lock()
+        .unwrap()
+        .iter()
+        .any(|down| path.starts_with(down));
     let answer = match (scripted, is_down) {
         (Some(answer), _) => answer,
-        (None, true) => ScriptedResponse { status: 503, header: None, body: "down".into() },
+        (None, true) => ScriptedResponse {
+            status: 503,
+            header: None,
+            body: "down".into(),
+        },
         (None, false) => default_response(&path, count),
     };
     let mut headers = HeaderMap::new();
     if let Some((name, value)) = answer.header {
         headers.insert(name, value.parse().unwrap());
     }
-    (StatusCode::from_u16(answer.status).unwrap(), headers, answer.body)
+    (
+        StatusCode::from_u16(answer.status).unwrap(),
+        headers,
+        answer.body,
+    )
 }
 
 fn default_response(path: &str, count: usize) -> ScriptedResponse {
     let (status, body) = match path {
-        "/api/chat.postMessage" => (200, json!({ "ok": true, "channel": "C1AB", "ts": format!("1700000000.{count:06}") }).to_string()),
-        "/api/chat.update" => (200, json!({ "ok": true, "channel": "C1AB", "ts": "1" }).to_string()),
-        "/pagerduty" => (202, json!({ "status": "success", "message": "Event processed", "dedup_key": "k" }).to_string()),
+        "/api/chat.postMessage" => (
+            200,
+            json!({ "ok": true, "channel": "C1AB", "ts": format!("1700000000.{count:06}") })
+                .to_string(),
+        ),
+        "/api/chat.update" => (
+            200,
+            json!({ "ok": true, "channel": "C1AB", "ts": "1" }).to_string(),
+        ),
+        "/pagerduty" => (
+            202,
+            json!({ "status": "success", "message": "Event processed", "dedup_key": "k" })
+                .to_string(),
+        ),
         "/teams" => (202, String::new()),
         _ => (200, "ok".to_owned()),
     };
-    ScriptedResponse { status, header: None, body }
+    ScriptedResponse {
+        status,
+        header: None,
+        body,
+    }
 }
 
 /// Creates a client with short pauses between attempts.
 pub fn quick_http() -> Http {
-    Http::new(Duration::from_secs(5), RetryLimits { base_ms: 10, cap_ms: 40, attempts: 3 }).unwrap()
+    Http::new(
+        Duration::from_secs(5),
+        RetryLimits {
+            base_ms: 10,
+            cap_ms: 40,
+            attempts: 3,
+        },
+    )
+    .unwrap()
 }
 
 /// Polls until a condition is true.

@@ -19,9 +19,21 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 fn sre(standing: PartHealth) -> PartState {
-    let failure = Failure { why: "the API server refuses the token".into(), since: START, at: START };
-    let part = Part::Agent { kind: AgentKind::Sre };
-    PartState { part, standing, succeeded_at: Some(START.plus_ms(-60_000)), failure: Some(failure), instance: "host:1".into() }
+    let failure = Failure {
+        why: "the API server refuses the token".into(),
+        since: START,
+        at: START,
+    };
+    let part = Part::Agent {
+        kind: AgentKind::Sre,
+    };
+    PartState {
+        part,
+        standing,
+        succeeded_at: Some(START.plus_ms(-60_000)),
+        failure: Some(failure),
+        instance: "host:1".into(),
+    }
 }
 
 /// Records the result of the last step.
@@ -46,14 +58,41 @@ impl Run {
         let clock: picket_core::time::Clock = Arc::new(|| START);
         let ledger = Ledger::new();
         let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
-        let clocks = Clocks { run: clock.clone(), wall: clock };
-        let (parts, last_outcome) = (Arc::new(Mutex::new(vec![sre(standing)])), Arc::new(LastOutcome::default()));
+        let clocks = Clocks {
+            run: clock.clone(),
+            wall: clock,
+        };
+        let (parts, last_outcome) = (
+            Arc::new(Mutex::new(vec![sre(standing)])),
+            Arc::new(LastOutcome::default()),
+        );
         let shown = parts.clone();
-        let chat = ChatOps::start(&settings(folder, mock), &folder.join("state"), approver, clocks).await.unwrap();
-        let chat = chat.with_parts(Arc::new(move || shown.lock().unwrap().clone()), Duration::ZERO).reporting(last_outcome.clone());
+        let chat = ChatOps::start(
+            &settings(folder, mock),
+            &folder.join("state"),
+            approver,
+            clocks,
+        )
+        .await
+        .unwrap();
+        let chat = chat
+            .with_parts(
+                Arc::new(move || shown.lock().unwrap().clone()),
+                Duration::ZERO,
+            )
+            .reporting(last_outcome.clone());
         let (end, ended) = oneshot::channel::<()>();
-        let task = tokio::spawn(async move { chat.run(ledger, async move { drop(ended.await) }).await.unwrap() });
-        Self { parts, last_outcome, end, task }
+        let task = tokio::spawn(async move {
+            chat.run(ledger, async move { drop(ended.await) })
+                .await
+                .unwrap()
+        });
+        Self {
+            parts,
+            last_outcome,
+            end,
+            task,
+        }
     }
 
     async fn stop(self) {
@@ -69,25 +108,47 @@ async fn reports_silent_component_once_then_resolves() {
     let sent = mock.wait("/api/chat.postMessage", 1).await.remove(0);
     check_body(&sent.body);
     let text = all_text(&sent.body);
-    assert!(text.contains("SRE agent is silent") && text.contains("refuses the token"), "{text}");
+    assert!(
+        text.contains("SRE agent is silent") && text.contains("refuses the token"),
+        "{text}"
+    );
     mock.wait("/teams", 1).await;
-    assert_eq!(mock.wait("/pagerduty", 1).await[0].body["dedup_key"], "picket-part-agent-sre");
+    assert_eq!(
+        mock.wait("/pagerduty", 1).await[0].body["dedup_key"],
+        "picket-part-agent-sre"
+    );
     let noted = folder.path().join("state/told-of-parts.json");
     eventually("all is noted", || {
         let is_notified = |sent_log: &EntryMessages| {
-            sent_log.last_message(Channel::Slack).is_some() && sent_log.last_message(Channel::Teams).is_some() && sent_log.alarm.is_some()
+            sent_log.last_message(Channel::Slack).is_some()
+                && sent_log.last_message(Channel::Teams).is_some()
+                && sent_log.alarm.is_some()
         };
-        Store::open(&noted).is_ok_and(|store| store.read(|sent_log| sent_log.of(&"part-agent-sre".into()).is_some_and(is_notified)))
+        Store::open(&noted).is_ok_and(|store| {
+            store.read(|sent_log| {
+                sent_log
+                    .of(&"part-agent-sre".into())
+                    .is_some_and(is_notified)
+            })
+        })
     })
     .await;
     run.stop().await;
 
     // A restarted service repeats nothing. Its first message says that the component works again.
     let run = Run::start(folder.path(), &mock, PartHealth::Silent).await;
-    eventually("the chat follows the ledger", || matches!(*run.last_outcome.0.lock().unwrap(), Some(Ok(())))).await;
+    eventually("the chat follows the ledger", || {
+        matches!(*run.last_outcome.0.lock().unwrap(), Some(Ok(())))
+    })
+    .await;
     *run.parts.lock().unwrap() = vec![sre(PartHealth::Working)];
-    assert!(all_text(&mock.wait("/api/chat.update", 1).await[0].body).contains("SRE agent works again"));
-    assert_eq!(mock.wait("/pagerduty", 2).await[1].body["event_action"], "resolve");
+    assert!(
+        all_text(&mock.wait("/api/chat.update", 1).await[0].body).contains("SRE agent works again")
+    );
+    assert_eq!(
+        mock.wait("/pagerduty", 2).await[1].body["event_action"],
+        "resolve"
+    );
     mock.wait("/teams", 2).await;
     run.stop().await;
     assert_eq!(mock.sent("/api/chat.postMessage").len(), 1);

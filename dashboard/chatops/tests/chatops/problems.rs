@@ -1,4 +1,5 @@
-//! Tests that a broken workload is reported on every channel, and that the reports are closed later.
+//! Tests that a broken workload is reported on every channel, and that the reports are closed
+//! later.
 
 use super::bridge::settings;
 use super::entries::START;
@@ -28,25 +29,51 @@ async fn reports_broken_workload_once_then_resolves() {
     let clock: picket_core::time::Clock = Arc::new(|| START);
     let ledger = Ledger::new();
     let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
-    let clocks = Clocks { run: clock.clone(), wall: clock };
+    let clocks = Clocks {
+        run: clock.clone(),
+        wall: clock,
+    };
     let problems = Arc::new(Mutex::new(vec![problem.clone()]));
     let shown = problems.clone();
-    let chat = ChatOps::start(&settings(folder.path(), &mock), &folder.path().join("state"), approver, clocks).await.unwrap();
+    let chat = ChatOps::start(
+        &settings(folder.path(), &mock),
+        &folder.path().join("state"),
+        approver,
+        clocks,
+    )
+    .await
+    .unwrap();
     let chat = chat.with_problems(Arc::new(move || shown.lock().unwrap().clone()));
     let (end, ended) = oneshot::channel::<()>();
-    let task = tokio::spawn(async move { chat.run(ledger, async move { drop(ended.await) }).await.unwrap() });
+    let task = tokio::spawn(async move {
+        chat.run(ledger, async move { drop(ended.await) })
+            .await
+            .unwrap()
+    });
 
     let sent = mock.wait("/api/chat.postMessage", 1).await.remove(0);
     check_body(&sent.body);
     let text = all_text(&sent.body);
-    assert!(text.contains("Sev-1: east/shop/cart is broken") && text.contains("no such table"), "{text}");
+    assert!(
+        text.contains("Sev-1: east/shop/cart is broken") && text.contains("no such table"),
+        "{text}"
+    );
     let raised = mock.wait("/pagerduty", 1).await.remove(0).body;
-    assert_eq!((&raised["dedup_key"], &raised["payload"]["severity"]), (&"picket-problem-east/shop/cart".into(), &"critical".into()));
+    assert_eq!(
+        (&raised["dedup_key"], &raised["payload"]["severity"]),
+        (&"picket-problem-east/shop/cart".into(), &"critical".into())
+    );
     mock.wait("/teams", 1).await;
 
-    *problems.lock().unwrap() = vec![Problem { is_over: true, ..problem }];
+    *problems.lock().unwrap() = vec![Problem {
+        is_over: true,
+        ..problem
+    }];
     assert!(all_text(&mock.wait("/api/chat.update", 1).await[0].body).contains("works again"));
-    assert_eq!(mock.wait("/pagerduty", 2).await[1].body["event_action"], "resolve");
+    assert_eq!(
+        mock.wait("/pagerduty", 2).await[1].body["event_action"],
+        "resolve"
+    );
     mock.wait("/teams", 2).await;
     end.send(()).unwrap();
     task.await.unwrap();

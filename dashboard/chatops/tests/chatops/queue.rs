@@ -10,11 +10,18 @@ use picket_core::ledger::EntryState;
 use tokio::time::Instant;
 
 fn item(entry: LedgerEntry) -> Item {
-    Item { subject: Subject::Entry(Box::new(entry)), stop_epoch: 0, due: None }
+    Item {
+        subject: Subject::Entry(Box::new(entry)),
+        stop_epoch: 0,
+        due: None,
+    }
 }
 
 fn update(id: &str) -> Item {
-    item(moved(low_severity(awaiting_approval(id)), EntryState::Settled))
+    item(moved(
+        low_severity(awaiting_approval(id)),
+        EntryState::Settled,
+    ))
 }
 
 fn question(id: &str) -> Item {
@@ -29,7 +36,13 @@ fn keeps_newest_state() {
     pending.put(item(moved(awaiting_approval("a"), EntryState::Approved)));
     pending.put(question("a"));
     let first = pending.take(Instant::now()).unwrap();
-    assert_eq!((first.subject.id().as_str(), first.subject.entry().unwrap().state), ("a", EntryState::Approved));
+    assert_eq!(
+        (
+            first.subject.id().as_str(),
+            first.subject.entry().unwrap().state
+        ),
+        ("a", EntryState::Approved)
+    );
     assert_eq!(pending.len(), 1);
 }
 
@@ -39,11 +52,19 @@ fn full_queue_drops_oldest_update() {
     for item in [question("q1"), update("n1"), update("n2")] {
         assert_eq!(pending.put(item), PutOutcome::Queued);
     }
-    assert_eq!(pending.put(question("q2")), PutOutcome::Evicted("n1".into()));
-    assert_eq!(pending.put(question("q3")), PutOutcome::Evicted("n2".into()));
+    assert_eq!(
+        pending.put(question("q2")),
+        PutOutcome::Evicted("n1".into())
+    );
+    assert_eq!(
+        pending.put(question("q3")),
+        PutOutcome::Evicted("n2".into())
+    );
     assert_eq!(pending.put(update("n3")), PutOutcome::Dropped);
     assert_eq!(pending.put(question("q4")), PutOutcome::Full);
-    let left: Vec<_> = std::iter::from_fn(|| pending.take(Instant::now())).map(|i| i.subject.id().to_string()).collect();
+    let left: Vec<_> = std::iter::from_fn(|| pending.take(Instant::now()))
+        .map(|i| i.subject.id().to_string())
+        .collect();
     assert_eq!(left, ["q1", "q2", "q3"]);
 }
 
@@ -55,7 +76,10 @@ async fn overflow_triggers_full_ledger_read() {
     }
     assert!(!queue.take_resync_request(), "there is no room yet");
     let first = queue.take().await;
-    assert!(queue.has(first.subject.id()), "an item in flight counts as queued");
+    assert!(
+        queue.has(first.subject.id()),
+        "an item in flight counts as queued"
+    );
     queue.done(None);
     assert!(!queue.has(first.subject.id()));
     assert!(queue.take_resync_request());
@@ -66,7 +90,10 @@ async fn overflow_triggers_full_ledger_read() {
 async fn delayed_item_does_not_block_queue() {
     let queue = ChannelQueue::new(Channel::Slack, 4);
     let later = Instant::now() + std::time::Duration::from_secs(3600);
-    queue.put(Item { due: Some(later), ..question("later") });
+    queue.put(Item {
+        due: Some(later),
+        ..question("later")
+    });
     queue.put(question("now"));
     assert_eq!(queue.take().await.subject.id().as_str(), "now");
     queue.done(None);

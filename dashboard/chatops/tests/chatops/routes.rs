@@ -60,7 +60,11 @@ impl Fixture {
     }
 
     async fn with(bounds: RequestLimits, presses: u32, approve_deadline: Duration) -> Self {
-        let (ledger, slack, entry) = (Ledger::new(), MockServer::start().await, awaiting_approval("act-7"));
+        let (ledger, slack, entry) = (
+            Ledger::new(),
+            MockServer::start().await,
+            awaiting_approval("act-7"),
+        );
         ledger.set_stop(false, 4);
         ledger.put(entry.clone());
         let entry_cache = Arc::new(EntryCache::default());
@@ -71,8 +75,17 @@ impl Fixture {
             Arc::new(move || Timestamp(now.load(Ordering::SeqCst)))
         };
         let key = ButtonKey::new(&[9; 32]);
-        let person = |id: &str, name: &str, role| (SlackUser::new(id).unwrap(), PersonName::new(name).unwrap(), role);
-        let client = SlackClient::new(quick_http(), Transport::webhook(&Secret::new(slack.url("/hook"))).unwrap());
+        let person = |id: &str, name: &str, role| {
+            (
+                SlackUser::new(id).unwrap(),
+                PersonName::new(name).unwrap(),
+                role,
+            )
+        };
+        let client = SlackClient::new(
+            quick_http(),
+            Transport::webhook(&Secret::new(slack.url("/hook"))).unwrap(),
+        );
         let handler = PressHandler {
             signing: Secret::new(SIGNING),
             key: key.clone(),
@@ -82,7 +95,9 @@ impl Fixture {
                 person("U3VIEW", "ann", Role::Viewer),
                 person("U4NOCERT", "bob", Role::Approver),
             ]),
-            approver: PerPerson::new(["kim", "lee"].map(|name| (name.to_owned(), ledger.as_person(name)))),
+            approver: PerPerson::new(
+                ["kim", "lee"].map(|name| (name.to_owned(), ledger.as_person(name))),
+            ),
             client: Arc::new(client),
             entry_cache: entry_cache.clone(),
             expected: AllowedSource {
@@ -94,19 +109,38 @@ impl Fixture {
             clock: clock.clone(),
             wall: clock,
             approve_deadline,
-            backoff: RetryLimits { base_ms: 5, cap_ms: 20, attempts: 3 },
+            backoff: RetryLimits {
+                base_ms: 5,
+                cap_ms: 20,
+                attempts: 3,
+            },
             answered: PressLog::default().into(),
             presses: PressLimiter::new(presses),
             silences: no_silences(),
         };
         let dashboard = Dashboard::default();
-        let context = MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: START };
+        let context = MessageContext {
+            key: Some(&key),
+            dashboard: &dashboard,
+            stop_epoch: 4,
+            now: START,
+        };
         let blocks = json!(message(MessageKind::Ask, &entry, context).blocks);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let service = router(Arc::new(handler), bounds).into_make_service_with_connect_info::<SocketAddr>();
+        let service =
+            router(Arc::new(handler), bounds).into_make_service_with_connect_info::<SocketAddr>();
         tokio::spawn(async move { axum::serve(listener, service).await.unwrap() });
-        Self { ledger, slack, entry, address, now, entry_cache, blocks, http: reqwest::Client::new() }
+        Self {
+            ledger,
+            slack,
+            entry,
+            address,
+            now,
+            entry_cache,
+            blocks,
+            http: reqwest::Client::new(),
+        }
     }
 
     fn value(&self, action: &str) -> String {
@@ -128,19 +162,44 @@ impl Fixture {
 
     async fn send(&self, body: Vec<u8>, timestamp: &str, signature: &str) -> u16 {
         let url = format!("http://{}/slack/interactions", self.address);
-        let request = self.http.post(url).header("content-type", "application/x-www-form-urlencoded");
-        let request = request.header("x-slack-request-timestamp", timestamp).header("x-slack-signature", signature);
-        request.timeout(DEADLINE).body(body).send().await.unwrap().status().as_u16()
+        let request = self
+            .http
+            .post(url)
+            .header("content-type", "application/x-www-form-urlencoded");
+        let request = request
+            .header("x-slack-request-timestamp", timestamp)
+            .header("x-slack-signature", signature);
+        request
+            .timeout(DEADLINE)
+            .body(body)
+            .send()
+            .await
+            .unwrap()
+            .status()
+            .as_u16()
     }
 
     /// Sends a handwritten request, with the rest of its headers and a possibly incomplete body.
     async fn raw(&self, head: &str, body: &[u8]) -> u16 {
         let mut socket = tokio::net::TcpStream::connect(self.address).await.unwrap();
-        let request = [b"POST /slack/interactions HTTP/1.1\r\nhost: a\r\n", head.as_bytes(), body].concat();
+        let request = [
+            b"POST /slack/interactions HTTP/1.1\r\nhost: a\r\n",
+            head.as_bytes(),
+            body,
+        ]
+        .concat();
         socket.write_all(&request).await.unwrap();
         let mut answer = [0_u8; 64];
-        let read = tokio::time::timeout(DEADLINE, socket.read(&mut answer)).await.unwrap().unwrap();
-        String::from_utf8_lossy(&answer[..read]).split(' ').nth(1).unwrap().parse().unwrap()
+        let read = tokio::time::timeout(DEADLINE, socket.read(&mut answer))
+            .await
+            .unwrap()
+            .unwrap();
+        String::from_utf8_lossy(&answer[..read])
+            .split(' ')
+            .nth(1)
+            .unwrap()
+            .parse()
+            .unwrap()
     }
 
     async fn press(&self, payload: &Value) -> u16 {
@@ -156,44 +215,77 @@ impl Fixture {
     }
 
     async fn response(&self, ts: &str) -> RecordedRequest {
-        self.slack.wait(&format!("/respond/{ts}"), 1).await.remove(0)
+        self.slack
+            .wait(&format!("/respond/{ts}"), 1)
+            .await
+            .remove(0)
     }
 }
 
 fn form(payload: &Value) -> Vec<u8> {
-    form_urlencoded::Serializer::new(String::new()).append_pair("payload", &payload.to_string()).finish().into_bytes()
+    form_urlencoded::Serializer::new(String::new())
+        .append_pair("payload", &payload.to_string())
+        .finish()
+        .into_bytes()
 }
 
 fn assert_ephemeral(sent: &RecordedRequest, needed: &str) {
-    assert_eq!((&sent.body["response_type"], &sent.body["replace_original"]), (&json!("ephemeral"), &json!(false)), "{sent:?}");
-    assert!(sent.body["text"].as_str().unwrap().contains(needed), "`{needed}` is not in {}", sent.body["text"]);
+    assert_eq!(
+        (&sent.body["response_type"], &sent.body["replace_original"]),
+        (&json!("ephemeral"), &json!(false)),
+        "{sent:?}"
+    );
+    assert!(
+        sent.body["text"].as_str().unwrap().contains(needed),
+        "`{needed}` is not in {}",
+        sent.body["text"]
+    );
 }
 
 #[tokio::test]
 async fn approves_as_mapped_person_and_removes_buttons() {
     let fixture = Fixture::new().await;
-    let sent = fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000100").await;
+    let sent = fixture
+        .press_and_wait("U1KIM", "picket_approve", "1760000000.000100")
+        .await;
     let commands = fixture.ledger.commands();
-    let [(who, _, command)] = commands.as_slice() else { panic!("{commands:?}") };
-    let approve = Command::Approve { entry: "act-7".into(), digest: fixture.entry.digest.clone(), stop_epoch: 4 };
+    let [(who, _, command)] = commands.as_slice() else {
+        panic!("{commands:?}")
+    };
+    let approve = Command::Approve {
+        entry: "act-7".into(),
+        digest: fixture.entry.digest.clone(),
+        stop_epoch: 4,
+    };
     assert_eq!((who.as_str(), command), ("kim", &approve));
-    assert_eq!(fixture.ledger.entry("act-7").approved_by.as_deref(), Some("human:kim"));
+    assert_eq!(
+        fixture.ledger.entry("act-7").approved_by.as_deref(),
+        Some("human:kim")
+    );
     assert_eq!(sent.body["replace_original"], true);
     check_body(&sent.body);
     assert_eq!(value_of(&sent.body["blocks"], "picket_approve"), None);
     let text = all_text(&sent.body);
-    assert!(text.contains("Approved: restart east/shop/cart") && text.contains("human:kim"), "{text}");
+    assert!(
+        text.contains("Approved: restart east/shop/cart") && text.contains("human:kim"),
+        "{text}"
+    );
 }
 
 #[tokio::test]
 async fn denies_as_mapped_person() {
     let fixture = Fixture::new().await;
-    let sent = fixture.press_and_wait("U2LEE", "picket_deny", "1760000000.000100").await;
+    let sent = fixture
+        .press_and_wait("U2LEE", "picket_deny", "1760000000.000100")
+        .await;
     assert_eq!(fixture.ledger.entry("act-7").state, EntryState::Denied);
     assert!(
         matches!(&fixture.ledger.commands()[0], (who, _, Command::Deny { entry, why }) if who == "lee" && entry.as_str() == "act-7" && why.contains("Slack"))
     );
-    assert!(all_text(&sent.body).contains("Denied by\nhuman:lee"), "{sent:?}");
+    assert!(
+        all_text(&sent.body).contains("Denied by\nhuman:lee"),
+        "{sent:?}"
+    );
 }
 
 #[tokio::test]
@@ -218,9 +310,19 @@ async fn rejects_invalid_signatures() {
         (body.clone(), "now", &good),
         (Vec::new(), &now, &good),
     ] {
-        assert_eq!(fixture.send(body, timestamp, signature).await, 401, "{timestamp} {signature}");
+        assert_eq!(
+            fixture.send(body, timestamp, signature).await,
+            401,
+            "{timestamp} {signature}"
+        );
     }
-    let bare = fixture.http.post(format!("http://{}/slack/interactions", fixture.address)).body(body).send().await.unwrap();
+    let bare = fixture
+        .http
+        .post(format!("http://{}/slack/interactions", fixture.address))
+        .body(body)
+        .send()
+        .await
+        .unwrap();
     assert_eq!(bare.status().as_u16(), 401);
     assert!(fixture.ledger.commands().is_empty() && fixture.slack.sent("/respond").is_empty());
 }
@@ -232,7 +334,12 @@ async fn rejects_malformed_or_oversized_body() {
         let signature = sign(&Secret::new(SIGNING), &fixture.timestamp(), &body);
         fixture.send(body, &fixture.timestamp(), &signature).await
     };
-    for body in [&b""[..], b"payload=%7Bnot json", b"payload={}", b"no payload"] {
+    for body in [
+        &b""[..],
+        b"payload=%7Bnot json",
+        b"payload={}",
+        b"no payload",
+    ] {
         assert_eq!(send(body.to_vec()).await, 400);
     }
     let mut elsewhere = fixture.payload("U1KIM", "picket_approve", "1760000000.000100");
@@ -242,9 +349,22 @@ async fn rejects_malformed_or_oversized_body() {
     foreign["team"]["id"] = json!("T2AB");
     assert_eq!(send(form(&foreign)).await, 400);
     // The size is either declared in advance or discovered while reading.
-    assert_eq!(fixture.raw("content-length: 300000\r\n\r\n", &[]).await, 413);
-    let chunk = [b"40000\r\n".as_slice(), &vec![b'a'; 256 << 10], b"\r\n10\r\n0123456789abcdef\r\n"].concat();
-    assert_eq!(fixture.raw("transfer-encoding: chunked\r\n\r\n", &chunk).await, 413);
+    assert_eq!(
+        fixture.raw("content-length: 300000\r\n\r\n", &[]).await,
+        413
+    );
+    let chunk = [
+        b"40000\r\n".as_slice(),
+        &vec![b'a'; 256 << 10],
+        b"\r\n10\r\n0123456789abcdef\r\n",
+    ]
+    .concat();
+    assert_eq!(
+        fixture
+            .raw("transfer-encoding: chunked\r\n\r\n", &chunk)
+            .await,
+        413
+    );
     assert!(fixture.ledger.commands().is_empty());
 }
 
@@ -252,9 +372,14 @@ async fn rejects_malformed_or_oversized_body() {
 async fn rejects_altered_button_in_signed_request() {
     let fixture = Fixture::new().await;
     let other = Digest::of(b"another act").0;
-    for (ts, from, to) in
-        [("1760000000.000101", fixture.entry.digest.0.as_str(), other.as_str()), ("1760000000.000102", "\"stop\":4", "\"stop\":5")]
-    {
+    for (ts, from, to) in [
+        (
+            "1760000000.000101",
+            fixture.entry.digest.0.as_str(),
+            other.as_str(),
+        ),
+        ("1760000000.000102", "\"stop\":4", "\"stop\":5"),
+    ] {
         let mut payload = fixture.payload("U1KIM", "picket_approve", ts);
         payload["actions"][0]["value"] = json!(fixture.value("picket_approve").replace(from, to));
         assert_eq!(fixture.press(&payload).await, 200);
@@ -272,10 +397,17 @@ async fn rejects_altered_button_in_signed_request() {
 async fn rejects_expired_button() {
     let fixture = Fixture::new().await;
     fixture.now.fetch_add(ANSWER_MS, Ordering::SeqCst);
-    let last = fixture.press_and_wait("U1KIM", "picket_deny", "1760000000.000101").await;
-    assert_eq!(last.body["replace_original"], true, "the last moment counts");
+    let last = fixture
+        .press_and_wait("U1KIM", "picket_deny", "1760000000.000101")
+        .await;
+    assert_eq!(
+        last.body["replace_original"], true,
+        "the last moment counts"
+    );
     fixture.now.fetch_add(1, Ordering::SeqCst);
-    let late = fixture.press_and_wait("U2LEE", "picket_approve", "1760000000.000102").await;
+    let late = fixture
+        .press_and_wait("U2LEE", "picket_approve", "1760000000.000102")
+        .await;
     assert_ephemeral(&late, "the request has expired");
     assert_eq!(fixture.ledger.commands().len(), 1);
 }
@@ -283,20 +415,50 @@ async fn rejects_expired_button() {
 #[tokio::test]
 async fn rejects_non_approvers() {
     let fixture = Fixture::new().await;
-    assert_ephemeral(&fixture.press_and_wait("U9NOBODY", "picket_approve", "1760000000.000101").await, "not mapped to a person");
-    assert_ephemeral(&fixture.press_and_wait("U3VIEW", "picket_approve", "1760000000.000102").await, "ann cannot approve or deny");
+    assert_ephemeral(
+        &fixture
+            .press_and_wait("U9NOBODY", "picket_approve", "1760000000.000101")
+            .await,
+        "not mapped to a person",
+    );
+    assert_ephemeral(
+        &fixture
+            .press_and_wait("U3VIEW", "picket_approve", "1760000000.000102")
+            .await,
+        "ann cannot approve or deny",
+    );
     assert!(fixture.ledger.commands().is_empty());
     // An approver without a certificate: the settings do not match the certificates.
-    assert_ephemeral(&fixture.press_and_wait("U4NOCERT", "picket_approve", "1760000000.000103").await, "no certificate for this person");
-    assert_eq!(fixture.ledger.entry("act-7").state, EntryState::AwaitingApproval);
+    assert_ephemeral(
+        &fixture
+            .press_and_wait("U4NOCERT", "picket_approve", "1760000000.000103")
+            .await,
+        "no certificate for this person",
+    );
+    assert_eq!(
+        fixture.ledger.entry("act-7").state,
+        EntryState::AwaitingApproval
+    );
 }
 
 #[tokio::test]
 async fn second_press_names_first_approver() {
     let fixture = Fixture::new().await;
-    fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await;
-    assert_ephemeral(&fixture.press_and_wait("U2LEE", "picket_deny", "1760000000.000102").await, "Already decided by kim: approved");
-    assert_ephemeral(&fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000103").await, "Already decided by kim: approved");
+    fixture
+        .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+        .await;
+    assert_ephemeral(
+        &fixture
+            .press_and_wait("U2LEE", "picket_deny", "1760000000.000102")
+            .await,
+        "Already decided by kim: approved",
+    );
+    assert_ephemeral(
+        &fixture
+            .press_and_wait("U1KIM", "picket_approve", "1760000000.000103")
+            .await,
+        "Already decided by kim: approved",
+    );
     assert_eq!(fixture.ledger.commands().len(), 1);
     assert_eq!(fixture.ledger.entry("act-7").state, EntryState::Approved);
 }
@@ -305,11 +467,24 @@ async fn second_press_names_first_approver() {
 async fn keeps_buttons_for_second_approver() {
     let fixture = Fixture::new().await;
     fixture.ledger.ask_two_people();
-    assert_ephemeral(&fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await, "One more approval is needed");
-    assert_eq!(fixture.ledger.entry("act-7").state, EntryState::AwaitingApproval);
-    fixture.press_and_wait("U2LEE", "picket_approve", "1760000000.000102").await;
+    assert_ephemeral(
+        &fixture
+            .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+            .await,
+        "One more approval is needed",
+    );
+    assert_eq!(
+        fixture.ledger.entry("act-7").state,
+        EntryState::AwaitingApproval
+    );
+    fixture
+        .press_and_wait("U2LEE", "picket_approve", "1760000000.000102")
+        .await;
     let entry = fixture.ledger.entry("act-7");
-    assert_eq!((entry.state, entry.first_approved_by.as_deref()), (EntryState::Approved, Some("human:kim")));
+    assert_eq!(
+        (entry.state, entry.first_approved_by.as_deref()),
+        (EntryState::Approved, Some("human:kim"))
+    );
     assert_eq!(entry.approved_by.as_deref(), Some("human:lee"));
 }
 
@@ -324,7 +499,9 @@ async fn deduplicates_deliveries() {
     fixture.ledger.hold(false);
     fixture.response("1760000000.000101").await;
     // After another press has been handled, the repeated deliveries must have been handled too.
-    fixture.press_and_wait("U2LEE", "picket_approve", "1760000000.000102").await;
+    fixture
+        .press_and_wait("U2LEE", "picket_approve", "1760000000.000102")
+        .await;
     assert_eq!(fixture.ledger.commands().len(), 1);
     assert_eq!(fixture.slack.sent("/respond/1760000000.000101").len(), 1);
 }
@@ -332,17 +509,25 @@ async fn deduplicates_deliveries() {
 #[tokio::test]
 async fn names_person_who_decided_elsewhere() {
     let fixture = Fixture::new().await;
-    fixture
-        .ledger
-        .put(LedgerEntry { approved_by: Some("human:max".into()), ..super::entries::moved(fixture.entry.clone(), EntryState::Approved) });
+    fixture.ledger.put(LedgerEntry {
+        approved_by: Some("human:max".into()),
+        ..super::entries::moved(fixture.entry.clone(), EntryState::Approved)
+    });
     // The bridge does not know the new state yet, so the response contains
     // the coordinator's message.
     assert_ephemeral(
-        &fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await,
+        &fixture
+            .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+            .await,
         "act-7 is Approved, not AwaitingApproval",
     );
     fixture.entry_cache.record(&fixture.ledger.entry("act-7"));
-    assert_ephemeral(&fixture.press_and_wait("U2LEE", "picket_deny", "1760000000.000102").await, "Already decided by human:max: approved");
+    assert_ephemeral(
+        &fixture
+            .press_and_wait("U2LEE", "picket_deny", "1760000000.000102")
+            .await,
+        "Already decided by human:max: approved",
+    );
 }
 
 #[tokio::test]
@@ -351,9 +536,17 @@ async fn slack_is_answered_before_a_slow_coordinator() {
     fixture.ledger.hold(true);
     // The response arrives while the coordinator is blocked, so it does not
     // depend on the coordinator.
-    assert_eq!(fixture.press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101")).await, 200);
+    assert_eq!(
+        fixture
+            .press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
+            .await,
+        200
+    );
     assert!(fixture.slack.sent("/respond").is_empty());
-    assert_eq!(fixture.ledger.entry("act-7").state, EntryState::AwaitingApproval);
+    assert_eq!(
+        fixture.ledger.entry("act-7").state,
+        EntryState::AwaitingApproval
+    );
     fixture.ledger.hold(false);
     assert!(all_text(&fixture.response("1760000000.000101").await.body).contains("Approved"));
 }
@@ -362,22 +555,48 @@ async fn slack_is_answered_before_a_slow_coordinator() {
 async fn reports_coordinator_timeout() {
     let fixture = Fixture::with(RequestLimits::default(), 64, Duration::from_millis(20)).await;
     fixture.ledger.hold(true);
-    let sent = fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await;
+    let sent = fixture
+        .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+        .await;
     assert_ephemeral(&sent, "The outcome is unknown");
-    let ids: std::collections::BTreeSet<_> = fixture.ledger.commands().into_iter().map(|(_, id, _)| id).collect();
-    assert_eq!((fixture.ledger.commands().len(), ids.len()), (3, 1), "three tries under one request id");
+    let ids: std::collections::BTreeSet<_> = fixture
+        .ledger
+        .commands()
+        .into_iter()
+        .map(|(_, id, _)| id)
+        .collect();
+    assert_eq!(
+        (fixture.ledger.commands().len(), ids.len()),
+        (3, 1),
+        "three tries under one request id"
+    );
     // The next press is accepted, because nothing was decided.
     fixture.ledger.hold(false);
-    assert!(all_text(&fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000102").await.body).contains("human:kim"));
+    assert!(
+        all_text(
+            &fixture
+                .press_and_wait("U1KIM", "picket_approve", "1760000000.000102")
+                .await
+                .body
+        )
+        .contains("human:kim")
+    );
 }
 
 #[tokio::test]
 async fn retries_with_same_request_id() {
     let fixture = Fixture::new().await;
     fixture.ledger.fail_next(2);
-    let sent = fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await;
+    let sent = fixture
+        .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+        .await;
     assert_eq!(sent.body["replace_original"], true);
-    let ids: std::collections::BTreeSet<_> = fixture.ledger.commands().into_iter().map(|(_, id, _)| id).collect();
+    let ids: std::collections::BTreeSet<_> = fixture
+        .ledger
+        .commands()
+        .into_iter()
+        .map(|(_, id, _)| id)
+        .collect();
     assert_eq!((fixture.ledger.commands().len(), ids.len()), (3, 1));
 }
 
@@ -386,21 +605,44 @@ async fn reports_reason_for_refusal() {
     let fixture = Fixture::new().await;
     fixture.ledger.set_stop(false, 5);
     assert_ephemeral(
-        &fixture.press_and_wait("U1KIM", "picket_approve", "1760000000.000101").await,
+        &fixture
+            .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+            .await,
         "The coordinator refused: the consent is void",
     );
     // Nothing was decided, so a denial is still possible.
-    assert!(all_text(&fixture.press_and_wait("U2LEE", "picket_deny", "1760000000.000102").await.body).contains("human:lee"));
+    assert!(
+        all_text(
+            &fixture
+                .press_and_wait("U2LEE", "picket_deny", "1760000000.000102")
+                .await
+                .body
+        )
+        .contains("human:lee")
+    );
 }
 
 #[tokio::test]
 async fn handles_press_for_uncached_entry() {
     let fixture = Fixture::new().await;
-    let unknown = LedgerEntry { id: EntryId::from("act-8"), ..fixture.entry.clone() };
+    let unknown = LedgerEntry {
+        id: EntryId::from("act-8"),
+        ..fixture.entry.clone()
+    };
     fixture.ledger.put(unknown.clone());
     let (key, dashboard) = (ButtonKey::new(&[9; 32]), Dashboard::default());
     let blocks = json!(
-        message(MessageKind::Ask, &unknown, MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: START }).blocks
+        message(
+            MessageKind::Ask,
+            &unknown,
+            MessageContext {
+                key: Some(&key),
+                dashboard: &dashboard,
+                stop_epoch: 4,
+                now: START
+            }
+        )
+        .blocks
     );
     let mut payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000101");
     payload["actions"][0]["value"] = json!(value_of(&blocks, "picket_approve").unwrap());
@@ -416,16 +658,36 @@ async fn acknowledges_link_button_and_serves_health() {
     let mut payload = fixture.payload("U3VIEW", "picket_approve", "1760000000.000101");
     payload["actions"][0]["action_id"] = json!("picket_open");
     assert_eq!(fixture.press(&payload).await, 200);
-    let health = fixture.http.get(format!("http://{}/healthz", fixture.address)).send().await.unwrap();
-    assert_eq!((health.status().as_u16(), health.text().await.unwrap().as_str()), (200, "ok\n"));
-    let got = fixture.http.get(format!("http://{}/slack/interactions", fixture.address)).send().await.unwrap();
+    let health = fixture
+        .http
+        .get(format!("http://{}/healthz", fixture.address))
+        .send()
+        .await
+        .unwrap();
+    assert_eq!(
+        (
+            health.status().as_u16(),
+            health.text().await.unwrap().as_str()
+        ),
+        (200, "ok\n")
+    );
+    let got = fixture
+        .http
+        .get(format!("http://{}/slack/interactions", fixture.address))
+        .send()
+        .await
+        .unwrap();
     assert_eq!(got.status().as_u16(), 405);
     assert!(fixture.ledger.commands().is_empty());
 }
 
 #[tokio::test]
 async fn rejects_requests_when_overloaded() {
-    let bounds = RequestLimits { per_s: 0.001, burst: 2.0, ..RequestLimits::default() };
+    let bounds = RequestLimits {
+        per_s: 0.001,
+        burst: 2.0,
+        ..RequestLimits::default()
+    };
     let fixture = Fixture::with(bounds, 64, DEADLINE).await;
     let mut statuses = Vec::new();
     for _ in 0..3 {
@@ -435,15 +697,31 @@ async fn rejects_requests_when_overloaded() {
 
     let fixture = Fixture::with(RequestLimits::default(), 1, DEADLINE).await;
     fixture.ledger.hold(true);
-    assert_eq!(fixture.press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101")).await, 200);
-    assert_eq!(fixture.press(&fixture.payload("U2LEE", "picket_deny", "1760000000.000102")).await, 503);
+    assert_eq!(
+        fixture
+            .press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
+            .await,
+        200
+    );
+    assert_eq!(
+        fixture
+            .press(&fixture.payload("U2LEE", "picket_deny", "1760000000.000102"))
+            .await,
+        503
+    );
     fixture.ledger.hold(false);
     fixture.response("1760000000.000101").await;
 }
 
 #[tokio::test]
 async fn times_out_incomplete_body() {
-    let bounds = RequestLimits { body_deadline: Duration::from_millis(50), ..RequestLimits::default() };
+    let bounds = RequestLimits {
+        body_deadline: Duration::from_millis(50),
+        ..RequestLimits::default()
+    };
     let fixture = Fixture::with(bounds, 64, DEADLINE).await;
-    assert_eq!(fixture.raw("content-length: 100\r\n\r\n", b"payl").await, 408);
+    assert_eq!(
+        fixture.raw("content-length: 100\r\n\r\n", b"payl").await,
+        408
+    );
 }

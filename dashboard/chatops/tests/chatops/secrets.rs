@@ -38,15 +38,27 @@ impl<'a> MakeWriter<'a> for LogBuffer {
 #[tokio::test]
 async fn logs_contain_no_secrets() {
     let written = LogBuffer::default();
-    let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE).with_writer(written.clone()).finish();
+    let subscriber = tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::TRACE)
+        .with_writer(written.clone())
+        .finish();
     // The subscriber applies to this thread, which runs the whole test.
     let _guard = tracing::subscriber::set_default(subscriber);
 
-    let (folder, mock, ledger) = (tempfile::tempdir().unwrap(), MockServer::start().await, Ledger::new());
+    let (folder, mock, ledger) = (
+        tempfile::tempdir().unwrap(),
+        MockServer::start().await,
+        Ledger::new(),
+    );
     let mut settings = settings(folder.path(), &mock);
     settings.teams.webhook = Secret::new(mock.url("/teams/workflow-secret"));
     mock.script("/teams/workflow-secret", 400, None, "bad card");
-    mock.script("/api/chat.postMessage", 200, None, r#"{"ok":false,"error":"invalid_auth"}"#);
+    mock.script(
+        "/api/chat.postMessage",
+        200,
+        None,
+        r#"{"ok":false,"error":"invalid_auth"}"#,
+    );
     mock.script("/pagerduty", 500, None, "");
     tracing::info!(?settings, "as they are");
     ledger.put(awaiting_approval("act-7"));
@@ -59,14 +71,23 @@ async fn logs_contain_no_secrets() {
         "type": "block_actions", "user": { "id": "U1KIM" }, "response_url": mock.url("/respond/response-secret"),
         "actions": [{ "action_id": "picket_approve", "action_ts": "1760000000.000100", "value": "forged" }],
     });
-    let body = form_urlencoded::Serializer::new(String::new()).append_pair("payload", &payload.to_string()).finish();
+    let body = form_urlencoded::Serializer::new(String::new())
+        .append_pair("payload", &payload.to_string())
+        .finish();
     let timestamp = (START.0 / 1000).to_string();
     let good = sign(&Secret::new(SIGNING), &timestamp, body.as_bytes());
     mock.script("/respond/response-secret", 404, None, "used up");
     for (signature, status) in [("v0=00", 401), (good.as_str(), 200)] {
         let url = format!("http://{}/slack/interactions", run.address.unwrap());
-        let request = reqwest::Client::new().post(url).header("x-slack-request-timestamp", &timestamp);
-        let answer = request.header("x-slack-signature", signature).body(body.clone()).send().await.unwrap();
+        let request = reqwest::Client::new()
+            .post(url)
+            .header("x-slack-request-timestamp", &timestamp);
+        let answer = request
+            .header("x-slack-signature", signature)
+            .body(body.clone())
+            .send()
+            .await
+            .unwrap();
         assert_eq!(answer.status().as_u16(), status);
     }
     mock.wait("/respond", 1).await;
@@ -76,15 +97,33 @@ async fn logs_contain_no_secrets() {
 
     let key = hex::encode(std::fs::read(folder.path().join("state/button.key")).unwrap());
     let log = String::from_utf8_lossy(&written.0.lock().unwrap()).into_owned();
-    assert!(log.contains("a press in Slack was refused") && log.contains("invalid_auth") && log.contains("not signed by Slack"), "{log}");
-    for secret in [TOKEN, SIGNING, ROUTING_KEY, "workflow-secret", "response-secret", &key, &good] {
-        assert!(!log.contains(secret), "{secret} is in the log: {}", log.lines().find(|l| l.contains(secret)).unwrap_or_default());
+    assert!(
+        log.contains("a press in Slack was refused")
+            && log.contains("invalid_auth")
+            && log.contains("not signed by Slack"),
+        "{log}"
+    );
+    for secret in [
+        TOKEN,
+        SIGNING,
+        ROUTING_KEY,
+        "workflow-secret",
+        "response-secret",
+        &key,
+        &good,
+    ] {
+        assert!(
+            !log.contains(secret),
+            "{secret} is in the log: {}",
+            log.lines().find(|l| l.contains(secret)).unwrap_or_default()
+        );
     }
 }
 
 #[test]
 fn debug_output_contains_no_secrets() {
-    let webhook = Transport::webhook(&Secret::new("https://hooks.slack.com/services/secret")).unwrap();
+    let webhook =
+        Transport::webhook(&Secret::new("https://hooks.slack.com/services/secret")).unwrap();
     let bot = Transport::bot(Secret::new("xoxb-secret"), "C1AB", "https://slack.com/api/").unwrap();
     for shown in [format!("{webhook:?}"), format!("{bot:?}")] {
         assert!(!shown.contains("secret"), "{shown}");

@@ -1,5 +1,5 @@
-//! Tests the button that silences alerts, from the diagnosis to the Alertmanager: the service as it runs in production, a mock of Slack
-//! and a real Alertmanager.
+//! Tests the button that silences alerts, from the diagnosis to the Alertmanager: the service as it
+//! runs in production, a mock of Slack and a real Alertmanager.
 
 use super::answers::{Server, Topics, record, service_of};
 use super::ledger::Ledger;
@@ -30,19 +30,36 @@ fn reject_signature(_: &[u8], _: &str) -> Result<Principal, String> {
 }
 
 /// Presses the button as Slack reports it, and returns what the person then sees.
-async fn press(address: SocketAddr, slack: &MockServer, user: &str, value: &str, ts: &str) -> RecordedRequest {
+async fn press(
+    address: SocketAddr,
+    slack: &MockServer,
+    user: &str,
+    value: &str,
+    ts: &str,
+) -> RecordedRequest {
     let payload = json!({
         "type": "block_actions", "api_app_id": "A1AB", "trigger_id": "1.2.3", "team": { "id": "T1AB", "domain": "ops" },
         "user": { "id": user, "username": "someone", "team_id": "T1AB" }, "channel": { "id": "C1AB", "name": "ops" },
         "response_url": slack.url(&format!("/respond/{ts}")),
         "actions": [{ "type": "button", "action_id": "picket_silence", "block_id": "b", "value": value, "action_ts": ts }],
     });
-    let body = form_urlencoded::Serializer::new(String::new()).append_pair("payload", &payload.to_string()).finish().into_bytes();
+    let body = form_urlencoded::Serializer::new(String::new())
+        .append_pair("payload", &payload.to_string())
+        .finish()
+        .into_bytes();
     let timestamp = (wall_clock()().0 / 1000).to_string();
     let signature = sign(&Secret::new(SIGNING), &timestamp, &body);
     let request = reqwest::Client::new().post(format!("http://{address}/slack/interactions"));
-    let request = request.header("content-type", "application/x-www-form-urlencoded").header("x-slack-request-timestamp", timestamp);
-    let answer = request.header("x-slack-signature", signature).timeout(DEADLINE).body(body).send().await.unwrap();
+    let request = request
+        .header("content-type", "application/x-www-form-urlencoded")
+        .header("x-slack-request-timestamp", timestamp);
+    let answer = request
+        .header("x-slack-signature", signature)
+        .timeout(DEADLINE)
+        .body(body)
+        .send()
+        .await
+        .unwrap();
     assert_eq!(answer.status().as_u16(), 200);
     slack.wait(&format!("/respond/{ts}"), 1).await.remove(0)
 }
@@ -50,7 +67,12 @@ async fn press(address: SocketAddr, slack: &MockServer, user: &str, value: &str,
 #[tokio::test]
 async fn button_silences_alerts() {
     _ = rustls::crypto::ring::default_provider().install_default();
-    let (server, slack, bus, folder) = (Server::start().await, MockServer::start().await, Topics::default(), tempfile::tempdir().unwrap());
+    let (server, slack, bus, folder) = (
+        Server::start().await,
+        MockServer::start().await,
+        Topics::default(),
+        tempfile::tempdir().unwrap(),
+    );
     server.fire(&["cart-1", "search-1"]).await;
     let file = |name: &str, text: &str| {
         let path = folder.path().join(name);
@@ -62,49 +84,113 @@ async fn button_silences_alerts() {
     settings.slack.signing_secret_file = file("signing-secret", SIGNING);
     (settings.slack.channel, settings.slack.listen) = ("C1AB".into(), "127.0.0.1:0".into());
     (settings.slack.api_url, settings.slack.response_origin) = (slack.url("/api/"), slack.url(""));
-    let person = |slack: &str, person: &str, role| PersonSettings { slack: slack.into(), person: person.into(), role };
-    settings.slack.people = vec![person("U1KIM", "kim", Role::Approver), person("U3VIEW", "ann", Role::Viewer)];
-    settings.answers.silences =
-        vec![SilenceSettings { cluster: "main".into(), url: server.url(""), minutes: 30, ..SilenceSettings::default() }];
+    let person = |slack: &str, person: &str, role| PersonSettings {
+        slack: slack.into(),
+        person: person.into(),
+        role,
+    };
+    settings.slack.people = vec![
+        person("U1KIM", "kim", Role::Approver),
+        person("U3VIEW", "ann", Role::Viewer),
+    ];
+    settings.answers.silences = vec![SilenceSettings {
+        cluster: "main".into(),
+        url: server.url(""),
+        minutes: 30,
+        ..SilenceSettings::default()
+    }];
 
     let ledger = Ledger::new();
-    let clocks = Clocks { run: wall_clock(), wall: wall_clock() };
+    let clocks = Clocks {
+        run: wall_clock(),
+        wall: wall_clock(),
+    };
     let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
-    let chat = ChatOps::start(&settings, &folder.path().join("state"), approver, clocks).await.unwrap();
+    let chat = ChatOps::start(&settings, &folder.path().join("state"), approver, clocks)
+        .await
+        .unwrap();
     let address = chat.address().unwrap();
     let pace = Pace {
         poll_interval: Duration::from_millis(10),
         settle: Duration::from_millis(20),
-        failures: RetryLimits { base_ms: 10, cap_ms: 50, attempts: 100 },
+        failures: RetryLimits {
+            base_ms: 10,
+            cap_ms: 50,
+            attempts: 100,
+        },
     };
-    let chat =
-        chat.answering(AnswerContext { bus: bus.clone(), service_of: Arc::new(service_of), signer_of: Arc::new(reject_signature), pace });
+    let chat = chat.answering(AnswerContext {
+        bus: bus.clone(),
+        service_of: Arc::new(service_of),
+        signer_of: Arc::new(reject_signature),
+        pace,
+    });
     let running = tokio::spawn(chat.run(ledger.clone(), std::future::pending()));
 
-    bus.put("incident.inc-1", serde_json::to_vec(&record("bad_deployment")).unwrap()).await.unwrap();
+    bus.put(
+        "incident.inc-1",
+        serde_json::to_vec(&record("bad_deployment")).unwrap(),
+    )
+    .await
+    .unwrap();
     let question = slack.wait("/api/chat.postMessage", 1).await.remove(0);
     check_body(&question.body);
-    assert!(all_text(&question.body).contains("Silence 1 alert of main/shop/cart for 30 min"), "{question:?}");
+    assert!(
+        all_text(&question.body).contains("Silence 1 alert of main/shop/cart for 30 min"),
+        "{question:?}"
+    );
     let value = value_of(&question.body["blocks"], "picket_silence").unwrap();
 
     let refused = press(address, &slack, "U3VIEW", &value, "1760000000.000101").await;
-    assert!(all_text(&refused.body).contains("ann cannot approve or deny"), "{refused:?}");
-    let forged = press(address, &slack, "U1KIM", &value.replace("inc-1", "inc-2"), "1760000000.000102").await;
+    assert!(
+        all_text(&refused.body).contains("ann cannot approve or deny"),
+        "{refused:?}"
+    );
+    let forged = press(
+        address,
+        &slack,
+        "U1KIM",
+        &value.replace("inc-1", "inc-2"),
+        "1760000000.000102",
+    )
+    .await;
     assert!(all_text(&forged.body).contains("was altered"), "{forged:?}");
     assert_eq!(server.get("/api/v2/silences").await.unwrap(), json!([]));
 
     let answer = press(address, &slack, "U1KIM", &value, "1760000000.000103").await;
     check_body(&answer.body);
-    assert_eq!((&answer.body["replace_original"], value_of(&answer.body["blocks"], "picket_silence")), (&json!(true), None));
+    assert_eq!(
+        (
+            &answer.body["replace_original"],
+            value_of(&answer.body["blocks"], "picket_silence")
+        ),
+        (&json!(true), None)
+    );
     assert!(all_text(&answer.body).contains("human:kim"), "{answer:?}");
     let silences = server.get("/api/v2/silences").await.unwrap();
-    assert_eq!((silences.as_array().unwrap().len(), &silences[0]["createdBy"]), (1, &json!("human:kim")), "{silences}");
+    assert_eq!(
+        (
+            silences.as_array().unwrap().len(),
+            &silences[0]["createdBy"]
+        ),
+        (1, &json!("human:kim")),
+        "{silences}"
+    );
     let alerts = server.get("/api/v2/alerts").await.unwrap();
     let silenced = |alert: &Value| !alert["status"]["silencedBy"].as_array().unwrap().is_empty();
-    let pods: Vec<_> = alerts.as_array().unwrap().iter().filter(|alert| silenced(alert)).map(|alert| &alert["labels"]["pod"]).collect();
+    let pods: Vec<_> = alerts
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|alert| silenced(alert))
+        .map(|alert| &alert["labels"]["pod"])
+        .collect();
     assert_eq!(pods, ["cart-1"]);
     let late = press(address, &slack, "U1KIM", &value, "1760000000.000104").await;
-    assert!(all_text(&late.body).contains("human:kim has confirmed it already"), "{late:?}");
+    assert!(
+        all_text(&late.body).contains("human:kim has confirmed it already"),
+        "{late:?}"
+    );
     assert!(!running.is_finished());
     running.abort();
 }

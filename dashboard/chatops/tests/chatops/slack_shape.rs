@@ -8,9 +8,14 @@ fn units(text: &str) -> usize {
 }
 
 fn keys<'a>(value: &'a Value, allowed: &[&str], at: &str) -> &'a serde_json::Map<String, Value> {
-    let map = value.as_object().unwrap_or_else(|| panic!("{at} is no object: {value}"));
+    let map = value
+        .as_object()
+        .unwrap_or_else(|| panic!("{at} is no object: {value}"));
     for key in map.keys() {
-        assert!(allowed.contains(&key.as_str()), "{at} has an unknown key {key}");
+        assert!(
+            allowed.contains(&key.as_str()),
+            "{at} has an unknown key {key}"
+        );
     }
     map
 }
@@ -18,32 +23,67 @@ fn keys<'a>(value: &'a Value, allowed: &[&str], at: &str) -> &'a serde_json::Map
 /// Returns true if the text contains no control sequence and no address. Control sequences start
 /// with `<`, and every `&` must start an entity.
 fn is_inert(text: &str) -> bool {
-    let rest = text.replace("&amp;", "").replace("&lt;", "").replace("&gt;", "");
+    let rest = text
+        .replace("&amp;", "")
+        .replace("&lt;", "")
+        .replace("&gt;", "");
     !rest.contains(['<', '>', '&']) && !text.contains("://")
 }
 
 fn text_object(value: &Value, max: usize, only_plain: bool, at: &str) {
     let map = keys(value, &["type", "text", "emoji", "verbatim"], at);
     let text = map["text"].as_str().unwrap();
-    assert!((1..=max).contains(&units(text)), "{at}: {} units: {text}", units(text));
+    assert!(
+        (1..=max).contains(&units(text)),
+        "{at}: {} units: {text}",
+        units(text)
+    );
     match map["type"].as_str().unwrap() {
         "plain_text" => {
-            assert!(!map.contains_key("verbatim"), "{at}: verbatim belongs to mrkdwn");
+            assert!(
+                !map.contains_key("verbatim"),
+                "{at}: verbatim belongs to mrkdwn"
+            );
             assert_eq!(map["emoji"], false, "{at}");
             assert!(is_inert(text), "{at}: {text}");
         }
         "mrkdwn" => {
-            assert!(!only_plain && !map.contains_key("emoji"), "{at} must be plain_text");
-            assert_eq!(map["verbatim"], true, "{at}: nothing may be linked by itself");
-            let date = text.strip_prefix("Answer until ").unwrap_or_else(|| panic!("{at} is not picket's own text: {text}"));
-            assert!(date.starts_with("<!date^") && date.ends_with("UTC>") && date.matches('<').count() == 1, "{text}");
+            assert!(
+                !only_plain && !map.contains_key("emoji"),
+                "{at} must be plain_text"
+            );
+            assert_eq!(
+                map["verbatim"], true,
+                "{at}: nothing may be linked by itself"
+            );
+            let date = text
+                .strip_prefix("Answer until ")
+                .unwrap_or_else(|| panic!("{at} is not picket's own text: {text}"));
+            assert!(
+                date.starts_with("<!date^")
+                    && date.ends_with("UTC>")
+                    && date.matches('<').count() == 1,
+                "{text}"
+            );
         }
         other => panic!("{at}: {other}"),
     }
 }
 
 fn button(value: &Value, at: &str) {
-    let map = keys(value, &["type", "text", "action_id", "url", "value", "style", "confirm"], at);
+    let map = keys(
+        value,
+        &[
+            "type",
+            "text",
+            "action_id",
+            "url",
+            "value",
+            "style",
+            "confirm",
+        ],
+        at,
+    );
     assert_eq!(map["type"], "button");
     text_object(&map["text"], 75, true, at);
     assert!((1..=255).contains(&map["action_id"].as_str().unwrap().len()));
@@ -51,7 +91,10 @@ fn button(value: &Value, at: &str) {
         assert!(units(value.as_str().unwrap()) <= 2000, "{at}");
     }
     if let Some(url) = map.get("url") {
-        assert!(url.as_str().unwrap().len() <= 3000 && url.as_str().unwrap().starts_with("http"), "{at}");
+        assert!(
+            url.as_str().unwrap().len() <= 3000 && url.as_str().unwrap().starts_with("http"),
+            "{at}"
+        );
     }
     if let Some(style) = map.get("style") {
         assert!(style == "primary" || style == "danger");
@@ -74,8 +117,13 @@ pub fn check_blocks(blocks: &Value) {
             "header" => text_object(&keys(block, &["type", "text"], &at)["text"], 150, true, &at),
             "section" => {
                 let map = keys(block, &["type", "text", "fields"], &at);
-                assert!(map.contains_key("text") || map.contains_key("fields"), "{at} says nothing");
-                map.get("text").into_iter().for_each(|t| text_object(t, 3000, false, &at));
+                assert!(
+                    map.contains_key("text") || map.contains_key("fields"),
+                    "{at} says nothing"
+                );
+                map.get("text")
+                    .into_iter()
+                    .for_each(|t| text_object(t, 3000, false, &at));
                 if let Some(fields) = map.get("fields") {
                     let fields = fields.as_array().unwrap();
                     assert!((1..=10).contains(&fields.len()), "{at}");
@@ -83,15 +131,24 @@ pub fn check_blocks(blocks: &Value) {
                 }
             }
             "context" => {
-                let elements = keys(block, &["type", "elements"], &at)["elements"].as_array().unwrap();
+                let elements = keys(block, &["type", "elements"], &at)["elements"]
+                    .as_array()
+                    .unwrap();
                 assert!((1..=10).contains(&elements.len()), "{at}");
-                elements.iter().for_each(|e| text_object(e, 2000, false, &at));
+                elements
+                    .iter()
+                    .for_each(|e| text_object(e, 2000, false, &at));
             }
             "actions" => {
-                let elements = keys(block, &["type", "elements"], &at)["elements"].as_array().unwrap();
+                let elements = keys(block, &["type", "elements"], &at)["elements"]
+                    .as_array()
+                    .unwrap();
                 assert!((1..=25).contains(&elements.len()), "{at}");
                 elements.iter().for_each(|e| button(e, &at));
-                let mut ids: Vec<_> = elements.iter().map(|e| e["action_id"].as_str().unwrap()).collect();
+                let mut ids: Vec<_> = elements
+                    .iter()
+                    .map(|e| e["action_id"].as_str().unwrap())
+                    .collect();
                 ids.sort_unstable();
                 ids.dedup();
                 assert_eq!(ids.len(), elements.len(), "{at}: duplicate action_id");
@@ -105,15 +162,23 @@ pub fn check_blocks(blocks: &Value) {
 pub fn check_body(body: &Value) {
     check_blocks(&body["blocks"]);
     let text = body["text"].as_str().unwrap();
-    assert!((1..=4000).contains(&units(text)) && is_inert(text), "{text}");
+    assert!(
+        (1..=4000).contains(&units(text)) && is_inert(text),
+        "{text}"
+    );
     assert_eq!(body["parse"], "none");
 }
 
 /// Returns the `value` of the button with this `action_id`.
 pub fn value_of(blocks: &Value, action_id: &str) -> Option<String> {
     let blocks = blocks.as_array()?;
-    let elements = blocks.iter().filter_map(|b| b["elements"].as_array()).flatten();
-    elements.filter(|e| e["action_id"] == action_id).find_map(|e| e["value"].as_str().map(str::to_owned))
+    let elements = blocks
+        .iter()
+        .filter_map(|b| b["elements"].as_array())
+        .flatten();
+    elements
+        .filter(|e| e["action_id"] == action_id)
+        .find_map(|e| e["value"].as_str().map(str::to_owned))
 }
 
 /// Returns all texts in the value, joined.

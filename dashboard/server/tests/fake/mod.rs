@@ -4,13 +4,17 @@
 pub mod samples;
 
 use picket_core::action::Digest;
-use picket_core::coordination::{Answer, Command, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView, StopView, WatchPage};
+use picket_core::coordination::{
+    Answer, Command, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView, StopView, WatchPage,
+};
 use picket_core::episodes::EpisodeGroups;
 use picket_core::ids::{AgentKind, RequestId};
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::{GateRule, Phase, PhaseState, gate};
-use picket_core::ports::{Bus, Coordinator, Delivery, PortError, PortResult, Subscription, TopicValue};
+use picket_core::ports::{
+    Bus, Coordinator, Delivery, PortError, PortResult, Subscription, TopicValue,
+};
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Clock;
@@ -24,7 +28,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::sync::oneshot;
 
 pub fn now() -> Timestamp {
-    Timestamp(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64)
+    Timestamp(
+        SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap()
+            .as_millis() as i64,
+    )
 }
 
 struct Inner {
@@ -61,9 +70,25 @@ impl FakeCoordinator {
             because: "granted by human:kim".into(),
             ..earned.clone()
         };
-        let fresh = PhaseState { phase: Phase::Observe, because: "start".into(), since: now(), ..PhaseState::default() };
-        let phases = BTreeMap::from([(AgentKind::Sre, earned), (AgentKind::FinOps, on_its_way), (AgentKind::SecOps, fresh)]);
-        let inner = Inner { entries: vec![], stop: StopView::default(), phases, answered: BTreeMap::new(), commands: vec![], down: false };
+        let fresh = PhaseState {
+            phase: Phase::Observe,
+            because: "start".into(),
+            since: now(),
+            ..PhaseState::default()
+        };
+        let phases = BTreeMap::from([
+            (AgentKind::Sre, earned),
+            (AgentKind::FinOps, on_its_way),
+            (AgentKind::SecOps, fresh),
+        ]);
+        let inner = Inner {
+            entries: vec![],
+            stop: StopView::default(),
+            phases,
+            answered: BTreeMap::new(),
+            commands: vec![],
+            down: false,
+        };
         Arc::new(Self(Mutex::new(inner)))
     }
 
@@ -75,7 +100,11 @@ impl FakeCoordinator {
 
     pub fn advance(&self, id: &str, to: EntryState) {
         let mut inner = self.0.lock().unwrap();
-        let entry = inner.entries.iter_mut().find(|e| e.id.as_str() == id).unwrap();
+        let entry = inner
+            .entries
+            .iter_mut()
+            .find(|e| e.id.as_str() == id)
+            .unwrap();
         entry.state = to;
         entry.history.push((now(), to));
         entry.deadline = None;
@@ -91,17 +120,32 @@ impl FakeCoordinator {
 }
 
 fn refused(rule: LimitRule, reason: &str) -> Answer {
-    Answer::Refused { violations: vec![Violation::new(rule, None, reason)] }
+    Answer::Refused {
+        violations: vec![Violation::new(rule, None, reason)],
+    }
 }
 
 impl Inner {
     fn command(&mut self, command: &Command) -> Answer {
         match command {
             Command::Stop { .. } => {
-                self.stop = StopView { set: true, epoch: self.stop.epoch + 1, by: "human:kim".into(), ..StopView::default() };
-                self.phases.values_mut().for_each(|p| p.phase = Phase::Observe);
+                self.stop = StopView {
+                    set: true,
+                    epoch: self.stop.epoch + 1,
+                    by: "human:kim".into(),
+                    ..StopView::default()
+                };
+                self.phases
+                    .values_mut()
+                    .for_each(|p| p.phase = Phase::Observe);
                 let open = |s: EntryState| {
-                    matches!(s, EntryState::AwaitingApproval | EntryState::Queued | EntryState::Permitted | EntryState::Approved)
+                    matches!(
+                        s,
+                        EntryState::AwaitingApproval
+                            | EntryState::Queued
+                            | EntryState::Permitted
+                            | EntryState::Approved
+                    )
                 };
                 for entry in self.entries.iter_mut().filter(|e| open(e.state)) {
                     entry.state = EntryState::Cancelled;
@@ -114,23 +158,42 @@ impl Inner {
                 Answer::Done
             }
             Command::Resume { .. } => refused(LimitRule::Stopped, "the release names another STOP"),
-            Command::Approve { entry, digest, stop_epoch } => {
+            Command::Approve {
+                entry,
+                digest,
+                stop_epoch,
+            } => {
                 let current = self.stop.epoch;
-                match self.entries.iter_mut().find(|e| e.id == *entry && e.state == EntryState::AwaitingApproval) {
+                match self
+                    .entries
+                    .iter_mut()
+                    .find(|e| e.id == *entry && e.state == EntryState::AwaitingApproval)
+                {
                     Some(found) if found.digest == *digest && current == *stop_epoch => {
                         found.state = EntryState::Approved;
                         found.approved_by = Some("human:kim".into());
                         found.history.push((now(), EntryState::Approved));
                         Answer::Done
                     }
-                    _ => refused(LimitRule::NotAllowed, "the consent names another digest or stop epoch"),
+                    _ => refused(
+                        LimitRule::NotAllowed,
+                        "the consent names another digest or stop epoch",
+                    ),
                 }
             }
             Command::Deny { entry, why } => {
-                match self.entries.iter_mut().find(|e| e.id == *entry && e.state == EntryState::AwaitingApproval) {
+                match self
+                    .entries
+                    .iter_mut()
+                    .find(|e| e.id == *entry && e.state == EntryState::AwaitingApproval)
+                {
                     Some(found) => {
                         found.state = EntryState::Denied;
-                        found.violations.push(Violation::new(LimitRule::DeniedByHuman, None, why.clone()));
+                        found.violations.push(Violation::new(
+                            LimitRule::DeniedByHuman,
+                            None,
+                            why.clone(),
+                        ));
                         found.history.push((now(), EntryState::Denied));
                         Answer::Done
                     }
@@ -157,9 +220,17 @@ impl Coordinator for FakeCoordinator {
     async fn status(&self) -> PortResult<CoordinatorStatus> {
         let inner = self.0.lock().unwrap();
         if inner.down {
-            return Err(PortError::Unavailable { what: "the coordinator".into(), why: "no leader".into() });
+            return Err(PortError::Unavailable {
+                what: "the coordinator".into(),
+                why: "no leader".into(),
+            });
         }
-        let holds = |e: &&LedgerEntry| matches!(e.state, EntryState::Permitted | EntryState::Claimed | EntryState::Observing);
+        let holds = |e: &&LedgerEntry| {
+            matches!(
+                e.state,
+                EntryState::Permitted | EntryState::Claimed | EntryState::Observing
+            )
+        };
         let leases = inner.entries.iter().filter(holds).flat_map(|e| {
             e.tokens.iter().map(|(scope, token)| LeaseView {
                 scope: scope.clone(),
@@ -170,8 +241,11 @@ impl Coordinator for FakeCoordinator {
                 preempt_at: None,
             })
         });
-        let phase =
-            |state: &PhaseState| PhaseView { state: state.clone(), gate: gate(state, &GateRule::default()), judgements_due: vec![] };
+        let phase = |state: &PhaseState| PhaseView {
+            state: state.clone(),
+            gate: gate(state, &GateRule::default()),
+            judgements_due: vec![],
+        };
         Ok(CoordinatorStatus {
             now: now(),
             revision: inner.commands.len() as u64 + 411,
@@ -179,7 +253,11 @@ impl Coordinator for FakeCoordinator {
             restore_epoch: 1,
             demonstration: true,
             stop: inner.stop.clone(),
-            phases: inner.phases.iter().map(|(kind, state)| (*kind, phase(state))).collect(),
+            phases: inner
+                .phases
+                .iter()
+                .map(|(kind, state)| (*kind, phase(state)))
+                .collect(),
             leases: leases.collect(),
             violations: picket_core::invariants::no_violations(),
             facts_age_ms: BTreeMap::from([("east".into(), 1200), ("west".into(), 900)]),
@@ -196,7 +274,12 @@ impl Coordinator for FakeCoordinator {
     }
 
     async fn watch(&self, revision: u64, _wait_ms: u64) -> PortResult<WatchPage> {
-        Ok(WatchPage { now: None, changes: vec![], revision, compacted: false })
+        Ok(WatchPage {
+            now: None,
+            changes: vec![],
+            revision,
+            compacted: false,
+        })
     }
 }
 
@@ -213,7 +296,12 @@ impl Bus for FakeBus {
     async fn publish(&self, _batch: &SignalBatch, _dedupe: &Digest) -> PortResult<()> {
         Ok(())
     }
-    async fn pull(&self, _from: &Subscription, _max: usize, _wait_ms: u64) -> PortResult<Vec<Delivery>> {
+    async fn pull(
+        &self,
+        _from: &Subscription,
+        _max: usize,
+        _wait_ms: u64,
+    ) -> PortResult<Vec<Delivery>> {
         Ok(vec![])
     }
     async fn acknowledge(&self, _from: &Subscription, _sequence: u64) -> PortResult<()> {
@@ -222,16 +310,28 @@ impl Bus for FakeBus {
     async fn put(&self, topic: &str, value: Vec<u8>) -> PortResult<()> {
         let mut inner = self.0.lock().unwrap();
         inner.0 += 1;
-        let word = TopicValue { topic: topic.to_owned(), value, revision: inner.0 };
+        let word = TopicValue {
+            topic: topic.to_owned(),
+            value,
+            revision: inner.0,
+        };
         inner.1.insert(topic.to_owned(), word);
         Ok(())
     }
     async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
         if self.1.load(Ordering::SeqCst) {
-            return Err(PortError::Unavailable { what: "the bus".into(), why: "no server answers".into() });
+            return Err(PortError::Unavailable {
+                what: "the bus".into(),
+                why: "no server answers".into(),
+            });
         }
         let inner = self.0.lock().unwrap();
-        Ok(inner.1.values().filter(|word| word.topic.starts_with(prefix) && word.revision > since).cloned().collect())
+        Ok(inner
+            .1
+            .values()
+            .filter(|word| word.topic.starts_with(prefix) && word.revision > since)
+            .cloned()
+            .collect())
     }
 }
 
@@ -253,16 +353,36 @@ pub struct Running {
 
 pub async fn start() -> Running {
     let (coordinator, bus) = (FakeCoordinator::new(), Arc::new(FakeBus::default()));
-    let config = DashboardConfig { person: "human:kim".into(), poll_ms: 100, old_after_ms: 300, ..DashboardConfig::default() };
+    let config = DashboardConfig {
+        person: "human:kim".into(),
+        poll_ms: 100,
+        old_after_ms: 300,
+        ..DashboardConfig::default()
+    };
     let dashboard = Dashboard::bind(config).await.unwrap();
     let address = dashboard.address();
     let (stop, stopped) = oneshot::channel::<()>();
     let clock: Clock = Arc::new(now);
     let (reader, human, of_bus) = (coordinator.clone(), coordinator.clone(), bus.clone());
     let task = tokio::spawn(async move {
-        dashboard.run(reader, human, of_bus, clock, async move { _ = stopped.await }).await.unwrap();
+        dashboard
+            .run(
+                reader,
+                human,
+                of_bus,
+                clock,
+                async move { _ = stopped.await },
+            )
+            .await
+            .unwrap();
     });
-    Running { address, coordinator, bus, stop: Some(stop), task }
+    Running {
+        address,
+        coordinator,
+        bus,
+        stop: Some(stop),
+        task,
+    }
 }
 
 impl Running {

@@ -21,16 +21,33 @@ pub fn service(name: &str) -> ServiceId {
 }
 
 pub async fn publish(bus: &FakeBus, record: &IncidentRecord) {
-    bus.put(&IncidentRecord::topic(&record.incident.id), serde_json::to_vec(record).unwrap()).await.unwrap();
+    bus.put(
+        &IncidentRecord::topic(&record.incident.id),
+        serde_json::to_vec(record).unwrap(),
+    )
+    .await
+    .unwrap();
 }
 
 pub async fn freshen(bus: &FakeBus) {
     for cluster in ["east", "west"] {
-        bus.put(&Freshness::topic(&cluster.into()), serde_json::to_vec(&Freshness { at: now() }).unwrap()).await.unwrap();
+        bus.put(
+            &Freshness::topic(&cluster.into()),
+            serde_json::to_vec(&Freshness { at: now() }).unwrap(),
+        )
+        .await
+        .unwrap();
     }
 }
 
-fn anomaly(name: &str, symptom: Symptom, series: &str, value: f64, expected: f64, score: f64) -> Anomaly {
+fn anomaly(
+    name: &str,
+    symptom: Symptom,
+    series: &str,
+    value: f64,
+    expected: f64,
+    score: f64,
+) -> Anomaly {
     Anomaly {
         service: service(name),
         pod: None,
@@ -62,37 +79,114 @@ pub fn detected(id: &str, name: &str) -> IncidentRecord {
         updated_at: now(),
         status: IncidentStatus::Open,
         anomalies: vec![
-            anomaly(name, Symptom::OomKilled, "k8s.container.restarts reason=OOMKilled", 3.0, 0.0, 10.0),
-            anomaly(name, Symptom::MemoryHigh, "container.memory.working_set", 534_773_760.0, 311_427_072.0, 7.4),
-            anomaly("checkout", Symptom::DependencyErrorsHigh, "http.client.request.duration peer=cart status=5xx", 0.0812, 0.0009, 5.2),
+            anomaly(
+                name,
+                Symptom::OomKilled,
+                "k8s.container.restarts reason=OOMKilled",
+                3.0,
+                0.0,
+                10.0,
+            ),
+            anomaly(
+                name,
+                Symptom::MemoryHigh,
+                "container.memory.working_set",
+                534_773_760.0,
+                311_427_072.0,
+                7.4,
+            ),
+            anomaly(
+                "checkout",
+                Symptom::DependencyErrorsHigh,
+                "http.client.request.duration peer=cart status=5xx",
+                0.0812,
+                0.0009,
+                5.2,
+            ),
         ],
         subgraph: vec![(service("checkout"), service(name))],
     };
-    IncidentRecord { incident, diagnosis: None, decision: None, entry: None, needs_person_since: None, was_there_before: false }
+    IncidentRecord {
+        incident,
+        diagnosis: None,
+        decision: None,
+        entry: None,
+        needs_person_since: None,
+        was_there_before: false,
+    }
 }
 
 fn evidence(id: &str, source: EvidenceSource, text: &str, weight: f64) -> Evidence {
-    Evidence { id: id.into(), source, text: text.into(), weight, at: now().plus_ms(-9_000) }
+    Evidence {
+        id: id.into(),
+        source,
+        text: text.into(),
+        weight,
+        at: now().plus_ms(-9_000),
+    }
 }
 
 /// Adds a diagnosis with a cause.
 pub fn diagnosed(mut record: IncidentRecord, sentence: &str) -> IncidentRecord {
     let at = record.incident.service.clone();
-    let ranking = [(Cause::MemoryLimitTooLow, 0.94), (Cause::MemoryLeak, 0.04), (Cause::BadDeployment, 0.02)];
+    let ranking = [
+        (Cause::MemoryLimitTooLow, 0.94),
+        (Cause::MemoryLeak, 0.04),
+        (Cause::BadDeployment, 0.02),
+    ];
     record.diagnosis = Some(Diagnosis {
         incident: record.incident.id.clone(),
         at: now(),
-        verdict: Verdict::Cause { cause: Cause::MemoryLimitTooLow, service: at.clone(), action: Some(action(&at)) },
+        verdict: Verdict::Cause {
+            cause: Cause::MemoryLimitTooLow,
+            service: at.clone(),
+            action: Some(action(&at)),
+        },
         confidence: 0.94,
         evidence: vec![
-            evidence("e1", EvidenceSource::Anomaly, "three pods of cart were killed for memory within 40 s", 2.9),
-            evidence("e2", EvidenceSource::Anomaly, "the working set follows the load, at 99 % of the limit before each kill", 1.8),
-            evidence("e3", EvidenceSource::Change, "no rollout of cart in the last 6 h", 0.7),
-            evidence("e4", EvidenceSource::Absence, "memory falls back after each restart, which a leak would show more slowly", -0.6),
-            evidence("e5", EvidenceSource::Knowledge, "runbook oom-kill-limit names this pattern", 0.9),
+            evidence(
+                "e1",
+                EvidenceSource::Anomaly,
+                "three pods of cart were killed for memory within 40 s",
+                2.9,
+            ),
+            evidence(
+                "e2",
+                EvidenceSource::Anomaly,
+                "the working set follows the load, at 99 % of the limit before each kill",
+                1.8,
+            ),
+            evidence(
+                "e3",
+                EvidenceSource::Change,
+                "no rollout of cart in the last 6 h",
+                0.7,
+            ),
+            evidence(
+                "e4",
+                EvidenceSource::Absence,
+                "memory falls back after each restart, which a leak would show more slowly",
+                -0.6,
+            ),
+            evidence(
+                "e5",
+                EvidenceSource::Knowledge,
+                "runbook oom-kill-limit names this pattern",
+                0.9,
+            ),
         ],
-        ranking: ranking.into_iter().map(|(cause, probability)| Candidate { cause, service: at.clone(), probability }).collect(),
-        documents: vec!["runbook/oom-kill-limit".into(), "post-mortem/cart-memory".into()],
+        ranking: ranking
+            .into_iter()
+            .map(|(cause, probability)| Candidate {
+                cause,
+                service: at.clone(),
+                probability,
+            })
+            .collect(),
+        documents: vec![
+            "runbook/oom-kill-limit".into(),
+            "post-mortem/cart-memory".into(),
+        ],
         reasoner: "evidence".into(),
         sentence: sentence.into(),
         latency_ms: 41.0,
@@ -104,9 +198,14 @@ pub fn diagnosed(mut record: IncidentRecord, sentence: &str) -> IncidentRecord {
 
 /// An incident for which picket makes no diagnosis.
 pub fn abstained(id: &str, name: &str) -> IncidentRecord {
-    let mut record = diagnosed(detected(id, name), "search answers slowly; nothing in the catalogue explains it, so nothing is proposed.");
+    let mut record = diagnosed(
+        detected(id, name),
+        "search answers slowly; nothing in the catalogue explains it, so nothing is proposed.",
+    );
     if let Some(diagnosis) = &mut record.diagnosis {
-        diagnosis.verdict = Verdict::Abstained { why: Abstention::UnknownCause };
+        diagnosis.verdict = Verdict::Abstained {
+            why: Abstention::UnknownCause,
+        };
         diagnosis.confidence = 0.31;
     }
     record.decision = Some("Abstained: nothing in the catalogue explains the evidence.".into());
@@ -122,13 +221,23 @@ pub fn resolved(mut record: IncidentRecord) -> IncidentRecord {
 fn action(service: &ServiceId) -> Action {
     Action {
         service: service.clone(),
-        remediation: Remediation::SetMemoryLimit { container: service.name.clone(), limit_bytes: 768 << 20 },
+        remediation: Remediation::SetMemoryLimit {
+            container: service.name.clone(),
+            limit_bytes: 768 << 20,
+        },
     }
 }
 
 /// The ledger entry for an incident's proposal.
-pub fn entry(id: &str, record: &IncidentRecord, state: EntryState, severity: Severity) -> LedgerEntry {
-    let work = Work::Do { action: action(&record.incident.service) };
+pub fn entry(
+    id: &str,
+    record: &IncidentRecord,
+    state: EntryState,
+    severity: Severity,
+) -> LedgerEntry {
+    let work = Work::Do {
+        action: action(&record.incident.service),
+    };
     let proposal = Proposal {
         id: format!("prop-{id}").as_str().into(),
         agent: AgentKind::Sre,
@@ -142,7 +251,11 @@ pub fn entry(id: &str, record: &IncidentRecord, state: EntryState, severity: Sev
         evidence_echo: now(),
         replay: false,
         monthly_saving_usd: None,
-        sentence: record.diagnosis.as_ref().map(|d| d.sentence.clone()).unwrap_or_default(),
+        sentence: record
+            .diagnosis
+            .as_ref()
+            .map(|d| d.sentence.clone())
+            .unwrap_or_default(),
     };
     let waits = state == EntryState::AwaitingApproval;
     LedgerEntry {
@@ -159,7 +272,11 @@ pub fn entry(id: &str, record: &IncidentRecord, state: EntryState, severity: Sev
         approved_by: None,
         first_approved_by: None,
         by_others: None,
-        tokens: if waits { BTreeMap::new() } else { BTreeMap::from([(scope("shop"), token(57))]) },
+        tokens: if waits {
+            BTreeMap::new()
+        } else {
+            BTreeMap::from([(scope("shop"), token(57))])
+        },
         actuator_epoch: None,
         claim: None,
         fenced: false,

@@ -24,7 +24,13 @@ pub fn alerts(path: &Path, named: bool) -> Result<Vec<AlertText>, DatasetError> 
         "warning" => Severity::Three,
         _ => Severity::Four,
     };
-    let alert =
-        |a: AlertLine| AlertText { severity: severity(&a.severity), text: if named { a.query } else { a.query_no_name }, alert: a.alert };
-    Ok(retrieval::lines(path, "alert")?.into_iter().map(|(_, line)| alert(line)).collect())
+    let alert = |a: AlertLine| AlertText {
+        severity: severity(&a.severity),
+        text: if named { a.query } else { a.query_no_name },
+        alert: a.alert,
+    };
+    Ok(retrieval::lines(path, "alert")?
+        .into_iter()
+        .map(|(_, line)| alert(line))
+        .collect())
 }

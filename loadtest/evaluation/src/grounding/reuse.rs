@@ -49,7 +49,11 @@ fn instance(number: usize) -> [String; 4] {
         format!("shop/cart-{:09x}-x{}z{}q", drawn >> 28, a % 10, b % 10),
         format!("ip-10-0-{a}-{b}"),
         format!("10.0.{a}.{b}:9100"),
-        format!("pvc-{:08x}-4f89-11d3-9a0c-{:012x}", drawn >> 32, drawn >> 16),
+        format!(
+            "pvc-{:08x}-4f89-11d3-9a0c-{:012x}",
+            drawn >> 32,
+            drawn >> 16
+        ),
     ]
 }
 
@@ -63,12 +67,21 @@ fn add_instance_names(text: &str, number: usize) -> String {
 fn question(alert: &AlertText, number: usize, key: Option<&str>) -> Question {
     let key = CacheKey {
         alert: key.unwrap_or(&alert.alert).to_owned(),
-        severity: if key.is_some() { Severity::Three } else { alert.severity },
+        severity: if key.is_some() {
+            Severity::Three
+        } else {
+            alert.severity
+        },
         resource_kind: "Pod".to_owned(),
         runbook_version: "1".to_owned(),
         catalogue_version: "1".to_owned(),
     };
-    Question::new(key, ServiceId::new("east", "shop", "cart"), &add_instance_names(&alert.text, number), &[])
+    Question::new(
+        key,
+        ServiceId::new("east", "shop", "cart"),
+        &add_instance_names(&alert.text, number),
+        &[],
+    )
 }
 
 /// Returns an answer that carries the alert's name, so that it can be recognised.
@@ -82,7 +95,10 @@ fn answer(alert: &AlertText) -> Answer {
         cause: None,
         remedies: Vec::new(),
     };
-    Answer { passages: vec![passage], hypothesis: None }
+    Answer {
+        passages: vec![passage],
+        hypothesis: None,
+    }
 }
 
 /// Fills a cache with every alert and asks it about the same alerts for other instances. Then
@@ -90,10 +106,22 @@ fn answer(alert: &AlertText) -> Answer {
 ///
 /// # Errors
 /// Returns an error if the embedder fails.
-pub fn reuse(alerts: &[AlertText], embedder: &dyn Embedder, settings: CacheSettings) -> PortResult<ReuseReport> {
+pub fn reuse(
+    alerts: &[AlertText],
+    embedder: &dyn Embedder,
+    settings: CacheSettings,
+) -> PortResult<ReuseReport> {
     const NOW: Timestamp = Timestamp(0);
-    let mut cache = SemanticCache::new(CacheSettings { entries_max: alerts.len(), ..settings });
-    let embed = |question: &Question| Ok(embedder.embed(&[question.text().to_owned()])?.pop().unwrap_or_default());
+    let mut cache = SemanticCache::new(CacheSettings {
+        entries_max: alerts.len(),
+        ..settings
+    });
+    let embed = |question: &Question| {
+        Ok(embedder
+            .embed(&[question.text().to_owned()])?
+            .pop()
+            .unwrap_or_default())
+    };
     let mut cached_vectors = Vec::new();
     for (number, alert) in alerts.iter().enumerate() {
         let first = question(alert, number, None);
@@ -101,26 +129,53 @@ pub fn reuse(alerts: &[AlertText], embedder: &dyn Embedder, settings: CacheSetti
         cache.put(first, vector.clone(), answer(alert), NOW);
         cached_vectors.push(vector);
     }
-    let mut report = ReuseReport { askings: alerts.len(), ..ReuseReport::default() };
-    let is_same = |found: &Answer, alert: &AlertText| found.passages.iter().all(|p| p.document.0 == alert.alert);
+    let mut report = ReuseReport {
+        askings: alerts.len(),
+        ..ReuseReport::default()
+    };
+    let is_same = |found: &Answer, alert: &AlertText| {
+        found.passages.iter().all(|p| p.document.0 == alert.alert)
+    };
     for (number, alert) in alerts.iter().enumerate() {
         let again = question(alert, number + alerts.len(), None);
         let vector = embed(&again)?;
         if let Some(hit) = cache.get(&again, &vector, NOW) {
-            if is_same(&hit.answer, alert) { report.hits += 1 } else { report.false_hits += 1 }
+            if is_same(&hit.answer, alert) {
+                report.hits += 1
+            } else {
+                report.false_hits += 1
+            }
         }
         // Without a key, each pair gets a cache of its own, so that a more similar alert
         // cannot hide the other one.
         let keyless = question(alert, number + alerts.len(), Some("any"));
         let mut is_alike = false;
-        for (other, other_vector) in alerts.iter().zip(&cached_vectors).filter(|(other, _)| other.alert != alert.alert) {
-            let mut single = SemanticCache::new(CacheSettings { entries_max: 1, ..settings });
-            single.put(question(other, 0, Some("any")), other_vector.clone(), answer(other), NOW);
-            let near = other_vector.iter().zip(&vector).map(|(a, b)| f64::from(a * b)).sum::<f64>() >= settings.similarity_min;
+        for (other, other_vector) in alerts
+            .iter()
+            .zip(&cached_vectors)
+            .filter(|(other, _)| other.alert != alert.alert)
+        {
+            let mut single = SemanticCache::new(CacheSettings {
+                entries_max: 1,
+                ..settings
+            });
+            single.put(
+                question(other, 0, Some("any")),
+                other_vector.clone(),
+                answer(other),
+                NOW,
+            );
+            let near = other_vector
+                .iter()
+                .zip(&vector)
+                .map(|(a, b)| f64::from(a * b))
+                .sum::<f64>()
+                >= settings.similarity_min;
             report.pairs += 1;
             report.alike += usize::from(near);
             is_alike |= near;
-            report.false_hits_without_key += usize::from(single.get(&keyless, &vector, NOW).is_some());
+            report.false_hits_without_key +=
+                usize::from(single.get(&keyless, &vector, NOW).is_some());
         }
         report.alerts_alike += usize::from(is_alike);
     }

@@ -1,4 +1,5 @@
-//! Evaluates compression: how much of the passages remains, and whether the right passage can still be distinguished from the others.
+//! Evaluates compression: how much of the passages remains, and whether the right passage can still
+//! be distinguished from the others.
 
 use crate::retrieval::Question;
 use picket_core::knowledge::Passage;
@@ -36,7 +37,8 @@ pub struct ShorteningReport {
 
 fn is_right(passages: &[Passage], question: &Question) -> bool {
     let scores = Bm25::new(passages.iter().map(|p| p.text.as_str())).scores(&question.query);
-    // If several passages have the same score, the first one counts, which keeps the order of the search.
+    // If several passages have the same score, the first one counts, which keeps the order of the
+    // search.
     let best = (0..scores.len()).max_by(|a, b| scores[*a].total_cmp(&scores[*b]).then(b.cmp(a)));
     best.is_some_and(|best| question.relevant.contains(&passages[best].document))
 }
@@ -56,13 +58,22 @@ fn commands(text: &str) -> Vec<&str> {
 
 fn figures(text: &str) -> Vec<&str> {
     let words = text.split(|c: char| c.is_whitespace() || matches!(c, '(' | ')' | ',' | '`' | '"'));
-    words.filter(|word| word.starts_with(|c: char| c.is_ascii_digit())).collect()
+    words
+        .filter(|word| word.starts_with(|c: char| c.is_ascii_digit()))
+        .collect()
 }
 
 /// Returns how many items of the whole text are left, and how many it had.
-fn count_retained<'a>(whole: &'a str, left: &'a str, of: impl Fn(&'a str) -> Vec<&'a str>) -> (usize, usize) {
+fn count_retained<'a>(
+    whole: &'a str,
+    left: &'a str,
+    of: impl Fn(&'a str) -> Vec<&'a str>,
+) -> (usize, usize) {
     let (whole, left) = (of(whole), of(left));
-    (whole.iter().filter(|one| left.contains(one)).count(), whole.len())
+    (
+        whole.iter().filter(|one| left.contains(one)).count(),
+        whole.len(),
+    )
 }
 
 /// Searches for each question, shortens the passages and compares both
@@ -76,29 +87,57 @@ pub fn shortening(
     target_tokens: usize,
     count: &dyn Fn(&str) -> usize,
 ) -> PortResult<ShorteningReport> {
-    let mut report = ShorteningReport { target_tokens, ..ShorteningReport::default() };
+    let mut report = ShorteningReport {
+        target_tokens,
+        ..ShorteningReport::default()
+    };
     let (mut before, mut after, mut right) = (0, 0, (0, 0));
     let (mut lines, mut numbers) = ((0, 0), (0, 0));
     for question in questions {
         let whole = retriever.search(&question.query, TOP_K)?;
-        if !whole.iter().any(|p| question.relevant.contains(&p.document)) {
+        if !whole
+            .iter()
+            .any(|p| question.relevant.contains(&p.document))
+        {
             continue;
         }
         let mut left = whole.clone();
         let ratio = compress_passages(&question.query, &mut left, target_tokens, count);
-        let tokens = |passages: &[Passage]| passages.iter().filter(|p| !p.text.is_empty()).map(|p| count(&p.text)).sum::<usize>();
+        let tokens = |passages: &[Passage]| {
+            passages
+                .iter()
+                .filter(|p| !p.text.is_empty())
+                .map(|p| count(&p.text))
+                .sum::<usize>()
+        };
         report.questions += 1;
         report.shortened += usize::from(ratio < 1.0);
         report.tokens_max = report.tokens_max.max(tokens(&left));
         (before, after) = (before + tokens(&whole), after + tokens(&left));
-        right = (right.0 + usize::from(is_right(&whole, question)), right.1 + usize::from(is_right(&left, question)));
-        for (whole, left) in whole.iter().zip(&left).filter(|(p, _)| question.relevant.contains(&p.document)) {
-            let (code, digits) = (count_retained(&whole.text, &left.text, commands), count_retained(&whole.text, &left.text, figures));
+        right = (
+            right.0 + usize::from(is_right(&whole, question)),
+            right.1 + usize::from(is_right(&left, question)),
+        );
+        for (whole, left) in whole
+            .iter()
+            .zip(&left)
+            .filter(|(p, _)| question.relevant.contains(&p.document))
+        {
+            let (code, digits) = (
+                count_retained(&whole.text, &left.text, commands),
+                count_retained(&whole.text, &left.text, figures),
+            );
             lines = (lines.0 + code.0, lines.1 + code.1);
             numbers = (numbers.0 + digits.0, numbers.1 + digits.1);
         }
     }
-    let share = |part: usize, all: usize| if all == 0 { 1.0 } else { part as f64 / all as f64 };
+    let share = |part: usize, all: usize| {
+        if all == 0 {
+            1.0
+        } else {
+            part as f64 / all as f64
+        }
+    };
     Ok(ShorteningReport {
         ratio: share(after, before),
         right_before: share(right.0, report.questions),

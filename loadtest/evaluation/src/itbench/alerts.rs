@@ -5,8 +5,8 @@ use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The score of each anomaly, in standard deviations. It is fixed, because an alert contains no measured value, only that a threshold
-/// was exceeded.
+/// The score of each anomaly, in standard deviations. It is fixed, because an alert contains no
+/// measured value, only that a threshold was exceeded.
 const ALERT_SCORE: f64 = 10.0;
 
 /// Returns the symptom that an alert stands for, or `None` if picket has no such symptom. These
@@ -20,7 +20,9 @@ pub(super) fn symptom(alert: &str) -> Option<Symptom> {
         "HighRequestErrorRate" => Symptom::ErrorRateHigh,
         "HighRequestLatency" => Symptom::LatencyHigh,
         "NoRequestsReceived" => Symptom::TrafficLow,
-        "KubePodNotReady" | "KubeContainerWaiting" | "FailedPodsDetected" => Symptom::ReplicasUnavailable,
+        "KubePodNotReady" | "KubeContainerWaiting" | "FailedPodsDetected" => {
+            Symptom::ReplicasUnavailable
+        }
         "KubePodCrashLooping" => Symptom::CrashLoop,
         "CPUThrottlingHigh" => Symptom::CpuHigh,
         _ => return None,
@@ -45,7 +47,11 @@ pub(super) fn convert_alerts(truth: &Truth, at: Timestamp) -> ConvertedAlerts {
             *unknown.entry(alert.id.clone()).or_default() += 1;
             continue;
         };
-        match alert.group.as_deref().and_then(|group| truth.service_of(group)) {
+        match alert
+            .group
+            .as_deref()
+            .and_then(|group| truth.service_of(group))
+        {
             Some(service) => {
                 found.insert((service, symptom));
             }
@@ -54,7 +60,11 @@ pub(super) fn convert_alerts(truth: &Truth, at: Timestamp) -> ConvertedAlerts {
     }
     let anomalies = found.into_iter().map(|(service, symptom)| {
         let falls = matches!(symptom, Symptom::TrafficLow | Symptom::ReplicasUnavailable);
-        let (direction, value, expected) = if falls { (Direction::Down, 0.0, 1.0) } else { (Direction::Up, 1.0, 0.0) };
+        let (direction, value, expected) = if falls {
+            (Direction::Down, 0.0, 1.0)
+        } else {
+            (Direction::Up, 1.0, 0.0)
+        };
         Anomaly {
             service,
             pod: None,
@@ -71,7 +81,11 @@ pub(super) fn convert_alerts(truth: &Truth, at: Timestamp) -> ConvertedAlerts {
             object: None,
         }
     });
-    ConvertedAlerts { anomalies: anomalies.collect(), unknown, unplaced }
+    ConvertedAlerts {
+        anomalies: anomalies.collect(),
+        unknown,
+        unplaced,
+    }
 }
 
 #[cfg(test)]

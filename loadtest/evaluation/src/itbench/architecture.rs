@@ -21,14 +21,43 @@ const CALLS: [(&str, &[&str]); 13] = [
     ("accounting", &["postgresql"]),
     ("ad", &["flagd"]),
     ("cart", &["flagd", "valkey-cart"]),
-    ("checkout", &["cart", "currency", "email", "kafka", "payment", "product-catalog", "shipping"]),
+    (
+        "checkout",
+        &[
+            "cart",
+            "currency",
+            "email",
+            "kafka",
+            "payment",
+            "product-catalog",
+            "shipping",
+        ],
+    ),
     ("fraud-detection", &["flagd"]),
-    ("frontend", &["ad", "cart", "checkout", "currency", "product-catalog", "product-reviews", "recommendation", "shipping"]),
-    ("frontend-proxy", &["flagd", "flagd-ui", "frontend", "image-provider"]),
+    (
+        "frontend",
+        &[
+            "ad",
+            "cart",
+            "checkout",
+            "currency",
+            "product-catalog",
+            "product-reviews",
+            "recommendation",
+            "shipping",
+        ],
+    ),
+    (
+        "frontend-proxy",
+        &["flagd", "flagd-ui", "frontend", "image-provider"],
+    ),
     ("kafka", &["accounting", "fraud-detection"]),
     ("llm", &["flagd", "product-reviews"]),
     ("payment", &["flagd"]),
-    ("product-reviews", &["flagd", "llm", "postgresql", "product-catalog"]),
+    (
+        "product-reviews",
+        &["flagd", "llm", "postgresql", "product-catalog"],
+    ),
     ("recommendation", &["flagd", "product-catalog"]),
     ("shipping", &["quote"]),
 ];
@@ -50,7 +79,11 @@ pub(super) fn graph(at: Timestamp) -> ServiceGraph {
 
 /// Normalises a name: older releases of the demo wrote `adservice` and `frontendproxy`.
 fn normalise_name(name: &str) -> String {
-    let letters: String = name.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect();
+    let letters: String = name
+        .chars()
+        .filter(char::is_ascii_alphanumeric)
+        .map(|c| c.to_ascii_lowercase())
+        .collect();
     match letters.strip_suffix("service") {
         Some(short) if !short.is_empty() => short.to_owned(),
         _ => letters,
@@ -60,8 +93,12 @@ fn normalise_name(name: &str) -> String {
 /// Returns the demo's service with this name, in any of its spellings.
 pub(super) fn service(name: &str) -> Option<ServiceId> {
     let wanted = normalise_name(name);
-    let mut known = CALLS.iter().flat_map(|(caller, callees)| std::iter::once(caller).chain(callees.iter()));
-    known.find(|known| normalise_name(known) == wanted).map(|known| id(known))
+    let mut known = CALLS
+        .iter()
+        .flat_map(|(caller, callees)| std::iter::once(caller).chain(callees.iter()));
+    known
+        .find(|known| normalise_name(known) == wanted)
+        .map(|known| id(known))
 }
 
 #[cfg(test)]
@@ -71,16 +108,36 @@ mod tests {
     #[test]
     fn resolves_only_demo_services() {
         let graph = graph(Timestamp(0));
-        for name in ["ad", "adservice", "AdService", "productcatalog", "frontendproxy", "fraud-detection", "kafka"] {
+        for name in [
+            "ad",
+            "adservice",
+            "AdService",
+            "productcatalog",
+            "frontendproxy",
+            "fraud-detection",
+            "kafka",
+        ] {
             let found = service(name).unwrap();
             assert!(graph.services().any(|known| *known == found), "{name}");
         }
-        for name in ["flagd-config", "load-generator", "node-1", "otel-demo", "service", "", "cart-service-secret"] {
+        for name in [
+            "flagd-config",
+            "load-generator",
+            "node-1",
+            "otel-demo",
+            "service",
+            "",
+            "cart-service-secret",
+        ] {
             assert_eq!(service(name), None, "{name}");
         }
         let calls = graph.snapshot().calls;
         assert_eq!((graph.services().count(), calls.len()), (22, 36));
         let (from, to) = (service("checkout").unwrap(), service("payment").unwrap());
-        assert!(calls.iter().any(|call| call.caller == from && call.callee == to));
+        assert!(
+            calls
+                .iter()
+                .any(|call| call.caller == from && call.callee == to)
+        );
     }
 }

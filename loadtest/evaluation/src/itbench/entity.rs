@@ -6,7 +6,15 @@ use picket_core::ids::ServiceId;
 use std::collections::BTreeSet;
 
 /// Kinds whose alerts belong to a service.
-const WORKLOADS: [&str; 7] = ["Pod", "Service", "ServiceOperation", "Deployment", "ReplicaSet", "StatefulSet", "DaemonSet"];
+const WORKLOADS: [&str; 7] = [
+    "Pod",
+    "Service",
+    "ServiceOperation",
+    "Deployment",
+    "ReplicaSet",
+    "StatefulSet",
+    "DaemonSet",
+];
 /// Namespaces in which the demo's entities may be; injected faults have a namespace of their own.
 const DEMO_NAMESPACES: [&str; 2] = [NAMESPACE, "chaos-mesh"];
 const ID_SUFFIXES: [&str; 4] = ["-service", "-pod", "-deployment", "-statefulset"];
@@ -15,10 +23,15 @@ const ID_SUFFIXES: [&str; 4] = ["-service", "-pod", "-deployment", "-statefulset
 /// `checkout-.*` and `.*checkout-[a-z0-9]+$`, or `None` if there is none.
 pub(super) fn literal(filter: &str) -> Option<&str> {
     let mut rest = filter;
-    while let Some(shorter) = ["^", "(", "\\b", ".*", ".+"].iter().find_map(|mark| rest.strip_prefix(mark)) {
+    while let Some(shorter) = ["^", "(", "\\b", ".*", ".+"]
+        .iter()
+        .find_map(|mark| rest.strip_prefix(mark))
+    {
         rest = shorter;
     }
-    let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '-').unwrap_or(rest.len());
+    let end = rest
+        .find(|c: char| !c.is_ascii_alphanumeric() && c != '-')
+        .unwrap_or(rest.len());
     let optional = rest[end..].starts_with(['?', '*', '{']);
     let name = &rest[..end.saturating_sub(usize::from(optional))];
     let name = name.trim_matches('-');
@@ -27,25 +40,49 @@ pub(super) fn literal(filter: &str) -> Option<&str> {
 
 /// Returns the name in a group id: `ad` for `ad-service-1` and `ad-pod`.
 pub(super) fn base_name(id: &str) -> &str {
-    let unnumbered = id.trim_end_matches(|c: char| c.is_ascii_digit()).trim_end_matches('-');
-    let unnumbered = if unnumbered.is_empty() { id } else { unnumbered };
-    ID_SUFFIXES.iter().find_map(|tail| unnumbered.strip_suffix(tail)).unwrap_or(unnumbered)
+    let unnumbered = id
+        .trim_end_matches(|c: char| c.is_ascii_digit())
+        .trim_end_matches('-');
+    let unnumbered = if unnumbered.is_empty() {
+        id
+    } else {
+        unnumbered
+    };
+    ID_SUFFIXES
+        .iter()
+        .find_map(|tail| unnumbered.strip_suffix(tail))
+        .unwrap_or(unnumbered)
 }
 
 impl Group {
     /// Returns the names in the group's filters, or else the group's name, or
     /// else the name in its id.
     fn names(&self) -> Vec<&str> {
-        let found: Vec<_> = self.filters.iter().filter_map(|filter| literal(filter)).collect();
-        if found.is_empty() { vec![self.name.as_deref().unwrap_or_else(|| base_name(&self.id))] } else { found }
+        let found: Vec<_> = self
+            .filters
+            .iter()
+            .filter_map(|filter| literal(filter))
+            .collect();
+        if found.is_empty() {
+            vec![self.name.as_deref().unwrap_or_else(|| base_name(&self.id))]
+        } else {
+            found
+        }
     }
 
     /// Returns the demo's services that belong to the group.
     fn services(&self) -> Vec<ServiceId> {
-        if self.namespace.as_deref().is_some_and(|namespace| !DEMO_NAMESPACES.contains(&namespace)) {
+        if self
+            .namespace
+            .as_deref()
+            .is_some_and(|namespace| !DEMO_NAMESPACES.contains(&namespace))
+        {
             return Vec::new();
         }
-        self.names().into_iter().filter_map(architecture::service).collect()
+        self.names()
+            .into_iter()
+            .filter_map(architecture::service)
+            .collect()
     }
 }
 
@@ -57,13 +94,23 @@ impl Truth {
     /// Returns the service that an alert on this group belongs to, or `None` if the group is not a
     /// workload. If no group has the id, the service is taken from the id itself.
     pub(super) fn service_of(&self, id: &str) -> Option<ServiceId> {
-        let Some(group) = self.group(id) else { return architecture::service(base_name(id)) };
-        if group.kind.as_deref().is_some_and(|kind| !WORKLOADS.contains(&kind)) {
+        let Some(group) = self.group(id) else {
+            return architecture::service(base_name(id));
+        };
+        if group
+            .kind
+            .as_deref()
+            .is_some_and(|kind| !WORKLOADS.contains(&kind))
+        {
             return None;
         }
         let elsewhere = || {
             let name = group.names().into_iter().next()?;
-            Some(ServiceId::new(CLUSTER, group.namespace.as_deref().unwrap_or(NAMESPACE), name))
+            Some(ServiceId::new(
+                CLUSTER,
+                group.namespace.as_deref().unwrap_or(NAMESPACE),
+                name,
+            ))
         };
         group.services().into_iter().next().or_else(elsewhere)
     }
@@ -94,7 +141,12 @@ impl Truth {
                 break;
             }
         }
-        let named = |id: &str| self.group(id).map_or_else(|| architecture::service(base_name(id)).into_iter().collect(), Group::services);
+        let named = |id: &str| {
+            self.group(id).map_or_else(
+                || architecture::service(base_name(id)).into_iter().collect(),
+                Group::services,
+            )
+        };
         same.into_iter().flat_map(named).collect()
     }
 }
@@ -121,9 +173,13 @@ mod tests {
         ] {
             assert_eq!(literal(filter), name, "{filter}");
         }
-        for (id, name) in
-            [("ad-service-1", "ad"), ("ad-pod", "ad"), ("product-catalog-deployment-12", "product-catalog"), ("7", "7"), ("", "")]
-        {
+        for (id, name) in [
+            ("ad-service-1", "ad"),
+            ("ad-pod", "ad"),
+            ("product-catalog-deployment-12", "product-catalog"),
+            ("7", "7"),
+            ("", ""),
+        ] {
             assert_eq!(base_name(id), name, "{id}");
         }
     }

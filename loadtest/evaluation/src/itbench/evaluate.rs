@@ -35,7 +35,11 @@ fn context(graph: &Arc<ServiceGraph>) -> DiagnosisContext {
 
 /// Builds the incident and ranks its services; the incident is about the first one. Returns `None`
 /// if there are no anomalies.
-fn incident(name: &str, mut anomalies: Vec<Anomaly>, context: &DiagnosisContext) -> Option<(Incident, Vec<RankedService>)> {
+fn incident(
+    name: &str,
+    mut anomalies: Vec<Anomaly>,
+    context: &DiagnosisContext,
+) -> Option<(Incident, Vec<RankedService>)> {
     anomalies.truncate(Incident::ANOMALIES_MAX);
     let touched: BTreeSet<ServiceId> = anomalies.iter().map(|a| a.service.clone()).collect();
     let services: Vec<_> = touched.into_iter().collect();
@@ -55,7 +59,9 @@ fn incident(name: &str, mut anomalies: Vec<Anomaly>, context: &DiagnosisContext)
     };
     let ranked = rank(&incident, context);
     incident.service = ranked.first()?.service.clone();
-    incident.services.sort_by_key(|service| *service != incident.service);
+    incident
+        .services
+        .sort_by_key(|service| *service != incident.service);
     Some((incident, ranked))
 }
 
@@ -67,29 +73,47 @@ fn evaluate_scenario(
     context: &DiagnosisContext,
 ) -> Result<ScenarioResult, ItBenchError> {
     let right = truth.accepted();
-    let roots = truth.roots().map(|group| format!("{} {}", group.kind.as_deref().unwrap_or("entity"), group.id));
+    let roots = truth
+        .roots()
+        .map(|group| format!("{} {}", group.kind.as_deref().unwrap_or("entity"), group.id));
     let mut judged = ScenarioResult {
         scenario: name.to_owned(),
-        outcome: if truth.root_services().is_empty() { Outcome::NotRankable } else { Outcome::Case },
+        outcome: if truth.root_services().is_empty() {
+            Outcome::NotRankable
+        } else {
+            Outcome::Case
+        },
         roots: roots.collect(),
         right: right.iter().map(|service| service.name.clone()).collect(),
         ..ScenarioResult::default()
     };
     let Some((incident, ranked)) = incident(name, anomalies, context) else {
-        return Ok(ScenarioResult { outcome: Outcome::NoAlerts, ..judged });
+        return Ok(ScenarioResult {
+            outcome: Outcome::NoAlerts,
+            ..judged
+        });
     };
-    judged.position = ranked.iter().position(|place| right.contains(&place.service)).map(|at| at + 1);
+    judged.position = ranked
+        .iter()
+        .position(|place| right.contains(&place.service))
+        .map(|at| at + 1);
     judged.ranked = ranked.len();
     if let Some(first) = ranked.into_iter().next() {
         (judged.first, judged.reasons) = (Some(first.service.name), first.reasons);
     }
     let diagnosis = engine.diagnose_now(&incident, context)?;
     judged.sentence = diagnosis.sentence;
-    if let Verdict::Cause { service, action, .. } = diagnosis.verdict {
+    if let Verdict::Cause {
+        service, action, ..
+    } = diagnosis.verdict
+    {
         judged.named_wrong = !right.contains(&service);
         judged.named = Some(service.name);
-        judged.act_wrong = action.as_ref().is_some_and(|action| !right.contains(&action.service));
-        judged.act = action.map(|action| format!("{} {}", action.kind().as_str(), action.service.name));
+        judged.act_wrong = action
+            .as_ref()
+            .is_some_and(|action| !right.contains(&action.service));
+        judged.act =
+            action.map(|action| format!("{} {}", action.kind().as_str(), action.service.name));
     }
     Ok(judged)
 }
@@ -106,24 +130,40 @@ fn evaluate_scenario(
 ///
 /// # Errors
 /// Returns an error if a file cannot be read or has the wrong format, or if the diagnosis fails.
-pub fn evaluate(set: &Dataset, mut progress: impl FnMut(usize, usize)) -> Result<ItBenchReport, ItBenchError> {
+pub fn evaluate(
+    set: &Dataset,
+    mut progress: impl FnMut(usize, usize),
+) -> Result<ItBenchReport, ItBenchError> {
     let scenarios = scenarios(set)?;
     let total = scenarios.len();
-    let engine = EvidenceEngine::new(Arc::new(Retriever::new(shipped(), None)?), Settings::default());
+    let engine = EvidenceEngine::new(
+        Arc::new(Retriever::new(shipped(), None)?),
+        Settings::default(),
+    );
     let context = context(&Arc::new(graph(NOW)));
     let (mut report, mut by_chance) = (ItBenchReport::default(), 0.0);
     for (done, (name, Scenario { category, truth })) in scenarios.into_iter().enumerate() {
-        let mut judged = ScenarioResult { scenario: name.clone(), ..ScenarioResult::default() };
+        let mut judged = ScenarioResult {
+            scenario: name.clone(),
+            ..ScenarioResult::default()
+        };
         if let Some(truth) = truth {
-            let ConvertedAlerts { anomalies, unknown, unplaced } = convert_alerts(&truth, NOW);
+            let ConvertedAlerts {
+                anomalies,
+                unknown,
+                unplaced,
+            } = convert_alerts(&truth, NOW);
             report.alerts += truth.alerts.len();
             report.alerts_unknown += unknown.values().sum::<usize>();
             report.alerts_unplaced += unplaced;
-            unknown.into_iter().for_each(|(id, count)| *report.unknown.entry(id).or_default() += count);
+            unknown
+                .into_iter()
+                .for_each(|(id, count)| *report.unknown.entry(id).or_default() += count);
             let services: BTreeSet<_> = anomalies.iter().map(|a| a.service.clone()).collect();
             judged = evaluate_scenario(&name, &truth, anomalies, &engine, &context)?;
             if judged.outcome == Outcome::Case {
-                by_chance += services.intersection(&truth.accepted()).count() as f64 / services.len() as f64;
+                by_chance +=
+                    services.intersection(&truth.accepted()).count() as f64 / services.len() as f64;
             }
         }
         report.judged.push(ScenarioResult { category, ..judged });

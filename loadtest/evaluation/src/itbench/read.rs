@@ -58,14 +58,30 @@ struct LocatedValue<'a> {
 
 impl<'a> LocatedValue<'a> {
     fn malformed(&self, why: &str) -> DatasetError {
-        let key = if self.key.is_empty() { "top level" } else { &self.key };
-        DatasetError::Malformed { path: self.path.to_owned(), line: 0, why: format!("{key}: {why}") }
+        let key = if self.key.is_empty() {
+            "top level"
+        } else {
+            &self.key
+        };
+        DatasetError::Malformed {
+            path: self.path.to_owned(),
+            line: 0,
+            why: format!("{key}: {why}"),
+        }
     }
 
     /// Returns a field, or null if it is missing.
     fn get(&self, name: &str) -> LocatedValue<'a> {
-        let key = if self.key.is_empty() { name.to_owned() } else { format!("{}.{name}", self.key) };
-        LocatedValue { path: self.path, key, value: self.value.get(name).unwrap_or(&Value::Null) }
+        let key = if self.key.is_empty() {
+            name.to_owned()
+        } else {
+            format!("{}.{name}", self.key)
+        };
+        LocatedValue {
+            path: self.path,
+            key,
+            value: self.value.get(name).unwrap_or(&Value::Null),
+        }
     }
 
     /// Returns the entries of a list, or none if it is missing.
@@ -76,7 +92,11 @@ impl<'a> LocatedValue<'a> {
             Value::Array(_) => return Err(self.malformed(&format!("more than {LIST_MAX} entries"))),
             _ => return Err(self.malformed("expected a list")),
         };
-        let entry = |(number, value)| LocatedValue { path: self.path, key: format!("{}[{number}]", self.key), value };
+        let entry = |(number, value)| LocatedValue {
+            path: self.path,
+            key: format!("{}[{number}]", self.key),
+            value,
+        };
         Ok(entries.iter().enumerate().map(entry).collect())
     }
 
@@ -89,7 +109,9 @@ impl<'a> LocatedValue<'a> {
     }
 
     fn text(&self) -> Result<String, DatasetError> {
-        self.optional_text()?.filter(|text| !text.is_empty()).ok_or_else(|| self.malformed("expected a non-empty string"))
+        self.optional_text()?
+            .filter(|text| !text.is_empty())
+            .ok_or_else(|| self.malformed("expected a non-empty string"))
     }
 
     /// Returns a list of strings. A single string counts as a list of one.
@@ -110,14 +132,29 @@ impl<'a> LocatedValue<'a> {
 }
 
 fn content(path: &Path) -> Result<String, DatasetError> {
-    let io = |error| DatasetError::Io { path: path.to_owned(), error };
-    let malformed = |why: String| DatasetError::Malformed { path: path.to_owned(), line: 0, why };
+    let io = |error| DatasetError::Io {
+        path: path.to_owned(),
+        error,
+    };
+    let malformed = |why: String| DatasetError::Malformed {
+        path: path.to_owned(),
+        line: 0,
+        why,
+    };
     let mut bytes = Vec::new();
-    std::fs::File::open(path).map_err(io)?.take(FILE_MAX + 1).read_to_end(&mut bytes).map_err(io)?;
+    std::fs::File::open(path)
+        .map_err(io)?
+        .take(FILE_MAX + 1)
+        .read_to_end(&mut bytes)
+        .map_err(io)?;
     if bytes.len() as u64 > FILE_MAX {
-        return Err(malformed(format!("the file is longer than {FILE_MAX} bytes")));
+        return Err(malformed(format!(
+            "the file is longer than {FILE_MAX} bytes"
+        )));
     }
-    picket_files::text::decode(&bytes).map(Into::into).map_err(|error| malformed(error.to_string()))
+    picket_files::text::decode(&bytes)
+        .map(Into::into)
+        .map_err(|error| malformed(error.to_string()))
 }
 
 fn group(at: &LocatedValue<'_>) -> Result<Group, DatasetError> {
@@ -133,30 +170,69 @@ fn group(at: &LocatedValue<'_>) -> Result<Group, DatasetError> {
 
 fn truth(path: &Path) -> Result<Truth, DatasetError> {
     let options = serde_saphyr::options! { budget: serde_saphyr::budget! { max_nodes: NODES_MAX }, with_snippet: false };
-    let value: Value = serde_saphyr::from_str_with_options(&content(path)?, options).map_err(|error| DatasetError::Malformed {
-        path: path.to_owned(),
-        line: error.location().map_or(0, |at| at.line() as usize),
-        why: error.to_string(),
-    })?;
-    let whole = LocatedValue { path, key: String::new(), value: &value };
+    let value: Value =
+        serde_saphyr::from_str_with_options(&content(path)?, options).map_err(|error| {
+            DatasetError::Malformed {
+                path: path.to_owned(),
+                line: error.location().map_or(0, |at| at.line() as usize),
+                why: error.to_string(),
+            }
+        })?;
+    let whole = LocatedValue {
+        path,
+        key: String::new(),
+        value: &value,
+    };
     let spec = whole.get("spec");
     let spec = if spec.value.is_null() { whole } else { spec };
-    let groups: Vec<_> = spec.get("groups").list()?.iter().map(group).collect::<Result<_, _>>()?;
+    let groups: Vec<_> = spec
+        .get("groups")
+        .list()?
+        .iter()
+        .map(group)
+        .collect::<Result<_, _>>()?;
     if groups.is_empty() {
-        return Err(spec.get("groups").malformed("expected a non-empty list of groups"));
+        return Err(spec
+            .get("groups")
+            .malformed("expected a non-empty list of groups"));
     }
-    let alert = |at: &LocatedValue<'_>| Ok(Alert { id: at.get("id").text()?, group: at.get("group_id").optional_text()? });
+    let alert = |at: &LocatedValue<'_>| {
+        Ok(Alert {
+            id: at.get("id").text()?,
+            group: at.get("group_id").optional_text()?,
+        })
+    };
     Ok(Truth {
         groups,
-        alerts: spec.get("alerts").list()?.iter().map(alert).collect::<Result<_, DatasetError>>()?,
-        aliases: spec.get("aliases").list()?.iter().map(LocatedValue::texts).collect::<Result<_, _>>()?,
+        alerts: spec
+            .get("alerts")
+            .list()?
+            .iter()
+            .map(alert)
+            .collect::<Result<_, DatasetError>>()?,
+        aliases: spec
+            .get("aliases")
+            .list()?
+            .iter()
+            .map(LocatedValue::texts)
+            .collect::<Result<_, _>>()?,
     })
 }
 
 fn category(path: &Path) -> Result<Option<String>, DatasetError> {
-    let malformed = |e: serde_json::Error| DatasetError::Malformed { path: path.to_owned(), line: e.line(), why: e.to_string() };
+    let malformed = |e: serde_json::Error| DatasetError::Malformed {
+        path: path.to_owned(),
+        line: e.line(),
+        why: e.to_string(),
+    };
     let value: Value = serde_json::from_str(&content(path)?).map_err(malformed)?;
-    LocatedValue { path, key: String::new(), value: &value }.get("category").optional_text()
+    LocatedValue {
+        path,
+        key: String::new(),
+        value: &value,
+    }
+    .get("category")
+    .optional_text()
 }
 
 /// Reads every scenario. Its name is the path of its folder in the data set
@@ -164,10 +240,18 @@ fn category(path: &Path) -> Result<Option<String>, DatasetError> {
 pub(super) fn scenarios(set: &Dataset) -> Result<BTreeMap<String, Scenario>, ItBenchError> {
     let mut found: BTreeMap<String, Scenario> = BTreeMap::new();
     for path in set.files()? {
-        let folder = path.parent().and_then(Path::file_name).and_then(|name| name.to_str());
+        let folder = path
+            .parent()
+            .and_then(Path::file_name)
+            .and_then(|name| name.to_str());
         let end = path.extension().and_then(|end| end.to_str());
-        let home = path.parent().and_then(Path::parent).and_then(|home| home.strip_prefix(set.folder()).ok());
-        let (Some(home), Some(stem)) = (home, path.file_stem()) else { continue };
+        let home = path
+            .parent()
+            .and_then(Path::parent)
+            .and_then(|home| home.strip_prefix(set.folder()).ok());
+        let (Some(home), Some(stem)) = (home, path.file_stem()) else {
+            continue;
+        };
         let name = home.join(stem).display().to_string();
         match (folder, end) {
             (Some("groundtruth"), Some("yaml" | "yml")) => {
@@ -178,17 +262,28 @@ pub(super) fn scenarios(set: &Dataset) -> Result<BTreeMap<String, Scenario>, ItB
                 }
                 scenario.truth = Some(truth(&path)?);
             }
-            (Some("scenarios"), Some("json")) => found.entry(name).or_default().category = category(&path)?,
+            (Some("scenarios"), Some("json")) => {
+                found.entry(name).or_default().category = category(&path)?
+            }
             _ => {}
         }
         if found.len() > SCENARIOS_MAX {
             let why = format!("more than {SCENARIOS_MAX} scenarios");
-            return Err(DatasetError::Malformed { path: set.folder().to_owned(), line: 0, why }.into());
+            return Err(DatasetError::Malformed {
+                path: set.folder().to_owned(),
+                line: 0,
+                why,
+            }
+            .into());
         }
     }
     if found.values().all(|scenario| scenario.truth.is_none()) {
         let what = "groundtruth/NAME.yaml".to_owned();
-        return Err(DatasetError::Missing { path: set.folder().to_owned(), what }.into());
+        return Err(DatasetError::Missing {
+            path: set.folder().to_owned(),
+            what,
+        }
+        .into());
     }
     Ok(found)
 }

@@ -110,17 +110,26 @@ pub struct ItBenchReport {
 impl ItBenchReport {
     /// Computes the totals from the judged scenarios. The alert counts are added elsewhere.
     pub(super) fn compute_totals(&mut self) {
-        let count = |which: &dyn Fn(&ScenarioResult) -> bool| self.judged.iter().filter(|one| which(one)).count();
+        let count = |which: &dyn Fn(&ScenarioResult) -> bool| {
+            self.judged.iter().filter(|one| which(one)).count()
+        };
         let of = |outcome: Outcome| count(&|one| one.outcome == outcome);
         let cases = of(Outcome::Case);
         let share = |within: usize| {
-            count(&|one| one.outcome == Outcome::Case && one.position.is_some_and(|at| at <= within)) as f64 / cases.max(1) as f64
+            count(&|one| {
+                one.outcome == Outcome::Case && one.position.is_some_and(|at| at <= within)
+            }) as f64
+                / cases.max(1) as f64
         };
         let (top1, top3) = (share(1), share(3));
         let named = count(&|one| one.named.is_some());
         let named_wrong = count(&|one| one.named_wrong);
         let (proposed, wrong) = (count(&|one| one.act.is_some()), count(&|one| one.act_wrong));
-        (self.not_rankable, self.no_alerts, self.no_truth) = (of(Outcome::NotRankable), of(Outcome::NoAlerts), of(Outcome::NoTruth));
+        (self.not_rankable, self.no_alerts, self.no_truth) = (
+            of(Outcome::NotRankable),
+            of(Outcome::NoAlerts),
+            of(Outcome::NoTruth),
+        );
         (self.scenarios, self.cases, self.top1, self.top3) = (self.judged.len(), cases, top1, top3);
         (self.named, self.named_wrong) = (named, named_wrong);
         self.abstained = cases + self.not_rankable - named;

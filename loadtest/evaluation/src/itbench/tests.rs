@@ -57,7 +57,11 @@ fn write_dataset(home: &Path) {
     for (name, text) in [("a", NOT_READY), ("b", FLAG), ("c", ELSEWHERE)] {
         std::fs::write(home.join(format!("groundtruth/{name}.yaml")), text).unwrap();
     }
-    std::fs::write(home.join("scenarios/a.json"), r#"{"category": "sre", "alerts": []}"#).unwrap();
+    std::fs::write(
+        home.join("scenarios/a.json"),
+        r#"{"category": "sre", "alerts": []}"#,
+    )
+    .unwrap();
     std::fs::write(home.join("scenarios/d.json"), r#"{"category": "finops"}"#).unwrap();
     std::fs::write(home.join("faults/1.json"), "read by nobody").unwrap();
 }
@@ -71,20 +75,67 @@ fn ranks_cases_and_counts_other_outcomes() {
     let home = tempfile::tempdir().unwrap();
     write_dataset(home.path());
     let mut progress = Vec::new();
-    let report = evaluate(&Dataset::open(home.path()).unwrap(), |done, total| progress.push((done, total))).unwrap();
+    let report = evaluate(&Dataset::open(home.path()).unwrap(), |done, total| {
+        progress.push((done, total))
+    })
+    .unwrap();
     assert_eq!(progress, [(1, 4), (2, 4), (3, 4), (4, 4)]);
-    let parts = (report.scenarios, report.cases, report.not_rankable, report.no_alerts, report.no_truth);
+    let parts = (
+        report.scenarios,
+        report.cases,
+        report.not_rankable,
+        report.no_alerts,
+        report.no_truth,
+    );
     assert_eq!(parts, (4, 1, 1, 1, 1), "{report:?}");
-    assert_eq!((report.alerts, report.alerts_unknown, report.alerts_unplaced), (10, 3, 2), "{report:?}");
-    assert_eq!((report.top1, report.top3, report.named, report.abstained), (1.0, 1.0, 0, 2), "{report:?}");
-    assert!((report.top1_by_chance - 1.0 / 3.0).abs() < 1e-9, "{report:?}");
-    let [ad, flag, elsewhere, untold] = report.judged.as_slice() else { panic!("{report:?}") };
-    assert_eq!((ad.first.as_deref(), ad.position, ad.ranked, ad.category.as_deref()), (Some("ad"), Some(1), 3, Some("sre")));
-    assert_eq!((flag.outcome, &flag.right), (Outcome::NotRankable, &vec!["payment".to_owned()]));
-    assert_eq!((elsewhere.outcome, untold.outcome), (Outcome::NoAlerts, Outcome::NoTruth));
+    assert_eq!(
+        (report.alerts, report.alerts_unknown, report.alerts_unplaced),
+        (10, 3, 2),
+        "{report:?}"
+    );
+    assert_eq!(
+        (report.top1, report.top3, report.named, report.abstained),
+        (1.0, 1.0, 0, 2),
+        "{report:?}"
+    );
+    assert!(
+        (report.top1_by_chance - 1.0 / 3.0).abs() < 1e-9,
+        "{report:?}"
+    );
+    let [ad, flag, elsewhere, untold] = report.judged.as_slice() else {
+        panic!("{report:?}")
+    };
+    assert_eq!(
+        (
+            ad.first.as_deref(),
+            ad.position,
+            ad.ranked,
+            ad.category.as_deref()
+        ),
+        (Some("ad"), Some(1), 3, Some("sre"))
+    );
+    assert_eq!(
+        (flag.outcome, &flag.right),
+        (Outcome::NotRankable, &vec!["payment".to_owned()])
+    );
+    assert_eq!(
+        (elsewhere.outcome, untold.outcome),
+        (Outcome::NoAlerts, Outcome::NoTruth)
+    );
     assert_eq!(untold.category.as_deref(), Some("finops"));
     let json = serde_json::to_value(&report).unwrap();
-    for key in ["scenarios", "cases", "not_rankable", "no_alerts", "top1", "top3", "named", "abstained", "acts_proposed", "acts_wrong"] {
+    for key in [
+        "scenarios",
+        "cases",
+        "not_rankable",
+        "no_alerts",
+        "top1",
+        "top3",
+        "named",
+        "abstained",
+        "acts_proposed",
+        "acts_wrong",
+    ] {
         assert!(json[key].is_number(), "{key}: {json}");
     }
 }
@@ -107,10 +158,16 @@ fn counts_wrong_causes_and_actions() {
         one(Outcome::NotRankable, Some(1), Some(false), Some(false)),
         one(Outcome::NoAlerts, None, None, None),
     ];
-    let mut report = ItBenchReport { judged, ..ItBenchReport::default() };
+    let mut report = ItBenchReport {
+        judged,
+        ..ItBenchReport::default()
+    };
     report.compute_totals();
     assert_eq!((report.top1, report.top3), (1.0 / 3.0, 2.0 / 3.0));
-    assert_eq!((report.named, report.named_wrong, report.abstained), (3, 2, 1));
+    assert_eq!(
+        (report.named, report.named_wrong, report.abstained),
+        (3, 2, 1)
+    );
     assert_eq!((report.acts_proposed, report.acts_wrong), (2, 1));
 }
 
@@ -127,18 +184,43 @@ fn errors_include_file_and_key() {
     };
     for (from, to, key) in [
         ("id: ad-deployment, ", "", "spec.groups[0].id"),
-        ("namespace: otel-demo, filter: ['adservice-.*']", "namespace: [1], filter: []", "spec.groups[0].namespace"),
+        (
+            "namespace: otel-demo, filter: ['adservice-.*']",
+            "namespace: [1], filter: []",
+            "spec.groups[0].namespace",
+        ),
         ("['adservice-.*']", "{}", "spec.groups[0].filter"),
         ("['adservice-.*']", "[ok, 7]", "spec.groups[0].filter[1]"),
-        ("root_cause: true", "root_cause: often", "spec.groups[0].root_cause"),
-        ("{id: KubePodNotReady, group_id: ad-pod-1}", "KubePodNotReady", "spec.alerts[0].id"),
-        ("group_id: ad-pod-1}", "group_id: {}}", "spec.alerts[0].group_id"),
-        ("[ad-service-1, ad-pod-1]", "[ad-service-1, [ad-pod-1]]", "spec.aliases[0][1]"),
+        (
+            "root_cause: true",
+            "root_cause: often",
+            "spec.groups[0].root_cause",
+        ),
+        (
+            "{id: KubePodNotReady, group_id: ad-pod-1}",
+            "KubePodNotReady",
+            "spec.alerts[0].id",
+        ),
+        (
+            "group_id: ad-pod-1}",
+            "group_id: {}}",
+            "spec.alerts[0].group_id",
+        ),
+        (
+            "[ad-service-1, ad-pod-1]",
+            "[ad-service-1, [ad-pod-1]]",
+            "spec.aliases[0][1]",
+        ),
         ("  groups:", "  members:", "spec.groups"),
         ("  groups:", "  groups: {", "line"),
     ] {
         let message = corrupt("groundtruth/a.yaml", from, to);
-        assert!(message.contains("groundtruth/a.yaml") && message.contains(key) && !message.contains('\n'), "{key}: {message}");
+        assert!(
+            message.contains("groundtruth/a.yaml")
+                && message.contains(key)
+                && !message.contains('\n'),
+            "{key}: {message}"
+        );
     }
     assert!(corrupt("scenarios/a.json", "\"sre\"", "5").contains("scenarios/a.json: category"));
     assert!(corrupt("scenarios/a.json", "}", "").contains("scenarios/a.json, line 1"));
@@ -155,10 +237,14 @@ fn rejects_malformed_and_oversized_input() {
     };
     assert!(refused(b"a\xff").contains("UTF-8"));
     assert!(refused(&vec![b' '; (1 << 20) + 1]).contains("longer than"));
-    assert!(refused(format!("groups: [{}]", "1,".repeat(501)).as_bytes()).contains("more than 500"));
+    assert!(
+        refused(format!("groups: [{}]", "1,".repeat(501)).as_bytes()).contains("more than 500")
+    );
     refused("[".repeat(100_000).as_bytes());
     refused("a: ".repeat(100_000).as_bytes());
-    let doubled: String = (1..40).map(|n| format!("a{n}: &a{n} [*a{}, *a{}]\n", n - 1, n - 1)).collect();
+    let doubled: String = (1..40)
+        .map(|n| format!("a{n}: &a{n} [*a{}, *a{}]\n", n - 1, n - 1))
+        .collect();
     refused(format!("a0: &a0 [x]\n{doubled}").as_bytes());
     for end in (0..NOT_READY.len()).step_by(7) {
         std::fs::write(&path, &NOT_READY[..end]).unwrap();
@@ -171,8 +257,16 @@ fn rejects_missing_or_duplicate_truth() {
     let home = tempfile::tempdir().unwrap();
     write_dataset(home.path());
     std::fs::write(home.path().join("groundtruth/a.yml"), NOT_READY).unwrap();
-    assert!(judged(home.path()).unwrap_err().to_string().contains("duplicate ground truth"));
+    assert!(
+        judged(home.path())
+            .unwrap_err()
+            .to_string()
+            .contains("duplicate ground truth")
+    );
     std::fs::remove_dir_all(home.path().join("groundtruth")).unwrap();
     let error = judged(home.path()).unwrap_err();
-    assert!(matches!(error, ItBenchError::Dataset(DatasetError::Missing { .. })), "{error}");
+    assert!(
+        matches!(error, ItBenchError::Dataset(DatasetError::Missing { .. })),
+        "{error}"
+    );
 }

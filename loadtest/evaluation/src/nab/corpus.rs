@@ -57,23 +57,46 @@ impl Corpus {
     /// Returns an error if the labels or a labelled series are missing or have the wrong format.
     pub fn read(set: &Dataset) -> Result<Self, DatasetError> {
         let files = set.files()?;
-        let labels = files.iter().find(|p| p.file_name().is_some_and(|n| n == WINDOWS));
-        let labels = labels.ok_or_else(|| DatasetError::Missing { path: set.folder().to_owned(), what: WINDOWS.to_owned() })?;
+        let labels = files
+            .iter()
+            .find(|p| p.file_name().is_some_and(|n| n == WINDOWS));
+        let labels = labels.ok_or_else(|| DatasetError::Missing {
+            path: set.folder().to_owned(),
+            what: WINDOWS.to_owned(),
+        })?;
         let text = text(labels)?;
         let spans: BTreeMap<String, Vec<(String, String)>> =
             serde_json::from_str(&text).map_err(|e| malformed(labels, e.line(), e.to_string()))?;
         let mut series = Vec::new();
         for (name, spans) in spans {
-            let path = files.iter().find(|p| p.ends_with(Path::new("data").join(&name)));
-            let path = path.ok_or_else(|| DatasetError::Missing { path: set.folder().to_owned(), what: format!("data/{name}") })?;
+            let path = files
+                .iter()
+                .find(|p| p.ends_with(Path::new("data").join(&name)));
+            let path = path.ok_or_else(|| DatasetError::Missing {
+                path: set.folder().to_owned(),
+                what: format!("data/{name}"),
+            })?;
             let rows = rows(path)?;
-            let windows = spans.iter().map(|span| window(&rows, span).ok_or_else(|| bad_window(labels, &name, span)));
+            let windows = spans
+                .iter()
+                .map(|span| window(&rows, span).ok_or_else(|| bad_window(labels, &name, span)));
             let mut windows: Vec<Window> = windows.collect::<Result<_, _>>()?;
             windows.sort_by_key(|w| w.first);
-            if let Some(pair) = windows.windows(2).find(|pair| pair[0].last >= pair[1].first) {
-                return Err(malformed(labels, 0, format!("{name}: windows share row {}", pair[1].first)));
+            if let Some(pair) = windows
+                .windows(2)
+                .find(|pair| pair[0].last >= pair[1].first)
+            {
+                return Err(malformed(
+                    labels,
+                    0,
+                    format!("{name}: windows share row {}", pair[1].first),
+                ));
             }
-            series.push(LabelledSeries { name, rows, windows });
+            series.push(LabelledSeries {
+                name,
+                rows,
+                windows,
+            });
         }
         if series.iter().all(|s| s.windows.is_empty()) {
             return Err(malformed(labels, 0, "no window in any series".to_owned()));
@@ -83,11 +106,18 @@ impl Corpus {
 }
 
 fn text(path: &Path) -> Result<String, DatasetError> {
-    picket_files::read_text(path).map_err(|error| DatasetError::Io { path: path.to_owned(), error })
+    picket_files::read_text(path).map_err(|error| DatasetError::Io {
+        path: path.to_owned(),
+        error,
+    })
 }
 
 fn malformed(path: &Path, line: usize, why: String) -> DatasetError {
-    DatasetError::Malformed { path: PathBuf::from(path), line, why }
+    DatasetError::Malformed {
+        path: PathBuf::from(path),
+        line,
+        why,
+    }
 }
 
 fn bad_window(path: &Path, name: &str, (from, to): &(String, String)) -> DatasetError {
@@ -102,7 +132,8 @@ fn rows(path: &Path) -> Result<Vec<(Timestamp, f64)>, DatasetError> {
     };
     let row = |row: usize| {
         let cell = &table.rows[row][at];
-        let time = Timestamp::parse(cell.trim()).ok_or_else(|| table.error_at(row, &format!("`{cell}` is not a timestamp")))?;
+        let time = Timestamp::parse(cell.trim())
+            .ok_or_else(|| table.error_at(row, &format!("`{cell}` is not a timestamp")))?;
         Ok((time, table.number(row, value)?))
     };
     let rows: Vec<_> = (1..table.rows.len()).map(row).collect::<Result<_, _>>()?;
@@ -143,27 +174,57 @@ mod tests {
 
     #[test]
     fn series_and_windows_are_read() {
-        let corpus = set(r#"{"a/x.csv": [["2014-01-01 00:05:00.000000", "2014-01-01 00:10:00.000000"]]}"#, DATA).unwrap();
+        let corpus = set(
+            r#"{"a/x.csv": [["2014-01-01 00:05:00.000000", "2014-01-01 00:10:00.000000"]]}"#,
+            DATA,
+        )
+        .unwrap();
         let series = &corpus.series[0];
-        assert_eq!((series.name.as_str(), series.rows.len(), series.rows[2].1), ("a/x.csv", 3, -30.0));
+        assert_eq!(
+            (series.name.as_str(), series.rows.len(), series.rows[2].1),
+            ("a/x.csv", 3, -30.0)
+        );
         assert_eq!(series.windows, [Window { first: 1, last: 2 }]);
-        let between = set(r#"{"a/x.csv": [["2014-01-01 00:01:00", "2014-01-01 00:07:00"]]}"#, DATA).unwrap();
+        let between = set(
+            r#"{"a/x.csv": [["2014-01-01 00:01:00", "2014-01-01 00:07:00"]]}"#,
+            DATA,
+        )
+        .unwrap();
         assert_eq!(between.series[0].windows, [Window { first: 1, last: 1 }]);
     }
 
     #[test]
     fn reports_invalid_input() {
         let window = r#"{"a/x.csv": [["2014-01-01 00:05:00", "2014-01-01 00:10:00"]]}"#;
-        let broken = set(window, "timestamp,value\n2014-01-01 00:00:00,1\nyesterday,2\n").unwrap_err().to_string();
-        assert!(broken.contains("line 3") && broken.contains("yesterday"), "{broken}");
-        for none in ["timestamp,value\n2014-01-01 00:00:00,\n", "timestamp,value\n"] {
+        let broken = set(
+            window,
+            "timestamp,value\n2014-01-01 00:00:00,1\nyesterday,2\n",
+        )
+        .unwrap_err()
+        .to_string();
+        assert!(
+            broken.contains("line 3") && broken.contains("yesterday"),
+            "{broken}"
+        );
+        for none in [
+            "timestamp,value\n2014-01-01 00:00:00,\n",
+            "timestamp,value\n",
+        ] {
             let empty = set(window, none).unwrap_err().to_string();
             assert!(empty.contains("x.csv, line 1: no value"), "{empty}");
         }
         let absent = set(r#"{"a/y.csv": []}"#, DATA).unwrap_err().to_string();
         assert!(absent.contains("data/a/y.csv"), "{absent}");
-        let late = set(r#"{"a/x.csv": [["2015-01-01 00:05:00", "2015-01-01 00:10:00"]]}"#, DATA).unwrap_err().to_string();
+        let late = set(
+            r#"{"a/x.csv": [["2015-01-01 00:05:00", "2015-01-01 00:10:00"]]}"#,
+            DATA,
+        )
+        .unwrap_err()
+        .to_string();
         assert!(late.contains("no rows"), "{late}");
-        assert!(set(r#"{"a/x.csv": []}"#, DATA).is_err(), "nothing to detect");
+        assert!(
+            set(r#"{"a/x.csv": []}"#, DATA).is_err(),
+            "nothing to detect"
+        );
     }
 }

@@ -12,11 +12,20 @@ pub struct CostProfile {
 
 impl CostProfile {
     /// The benchmark's `standard` profile.
-    pub const STANDARD: Self = Self { false_positive: 0.11, miss: 1.0 };
+    pub const STANDARD: Self = Self {
+        false_positive: 0.11,
+        miss: 1.0,
+    };
     /// The benchmark's `reward_low_FP_rate` profile.
-    pub const LOW_FP: Self = Self { false_positive: 0.22, miss: 1.0 };
+    pub const LOW_FP: Self = Self {
+        false_positive: 0.22,
+        miss: 1.0,
+    };
     /// The benchmark's `reward_low_FN_rate` profile.
-    pub const LOW_FN: Self = Self { false_positive: 0.11, miss: 2.0 };
+    pub const LOW_FN: Self = Self {
+        false_positive: 0.11,
+        miss: 2.0,
+    };
 
     /// Scales a raw score: 0 for a detector that reports nothing, 100 for one that reports exactly
     /// the first row of each window.

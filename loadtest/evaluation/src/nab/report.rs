@@ -34,7 +34,11 @@ pub struct NabReport {
 #[must_use]
 pub fn detect(series: &LabelledSeries, profile: &StreamProfile) -> Vec<f64> {
     let mut detector = StreamDetector::new(profile);
-    series.rows.iter().map(|(at, value)| detector.observe(*at, *value).score).collect()
+    series
+        .rows
+        .iter()
+        .map(|(at, value)| detector.observe(*at, *value).score)
+        .collect()
 }
 
 /// Computes the report from a detector's scores.

@@ -13,7 +13,11 @@ const FULL_COST_DISTANCE: f64 = 3.0;
 /// The scaled sigmoid: 0.98661 at -1 (start of a window), 0 at 0 (end of the
 /// window), -1 far behind it.
 fn weight(position: f64) -> f64 {
-    if position >= FULL_COST_DISTANCE { -1.0 } else { 2.0 / (1.0 + (STEEPNESS * position).exp()) - 1.0 }
+    if position >= FULL_COST_DISTANCE {
+        -1.0
+    } else {
+        2.0 / (1.0 + (STEEPNESS * position).exp()) - 1.0
+    }
 }
 
 /// A row that is scored.
@@ -59,7 +63,14 @@ impl ScoredCorpus {
     pub fn new(corpus: &Corpus, scores: &[Vec<f64>]) -> Self {
         let empty = Vec::new();
         let of = |i: usize| scores.get(i).unwrap_or(&empty);
-        Self { series: corpus.series.iter().enumerate().map(|(i, s)| (s.windows.len(), rows(i, s, of(i)))).collect() }
+        Self {
+            series: corpus
+                .series
+                .iter()
+                .enumerate()
+                .map(|(i, s)| (s.windows.len(), rows(i, s, of(i))))
+                .collect(),
+        }
     }
 
     /// Returns the number of labelled windows.
@@ -72,14 +83,20 @@ impl ScoredCorpus {
     #[must_use]
     pub fn part(&self, pick: impl Fn(usize) -> bool) -> Self {
         let picked = self.series.iter().enumerate().filter(|(i, _)| pick(*i));
-        Self { series: picked.map(|(_, one)| one.clone()).collect() }
+        Self {
+            series: picked.map(|(_, one)| one.clone()).collect(),
+        }
     }
 
     /// Computes the result for one threshold.
     #[must_use]
     pub fn tally(&self, threshold: f64, cost: CostProfile) -> Tally {
         let mut count = ScoreAccumulator::new(self.windows(), cost);
-        self.series.iter().flat_map(|(_, rows)| rows).filter(|row| row.score >= threshold).for_each(|row| count.add_detection(row));
+        self.series
+            .iter()
+            .flat_map(|(_, rows)| rows)
+            .filter(|row| row.score >= threshold)
+            .for_each(|row| count.add_detection(row));
         count.tally()
     }
 
@@ -89,11 +106,17 @@ impl ScoredCorpus {
         let mut rows: Vec<&ScoredRow> = self.series.iter().flat_map(|(_, rows)| rows).collect();
         rows.sort_by(|a, b| b.score.total_cmp(&a.score));
         let mut count = ScoreAccumulator::new(self.windows(), cost);
-        let mut best = Optimum { threshold: f64::INFINITY, tally: count.tally() };
+        let mut best = Optimum {
+            threshold: f64::INFINITY,
+            tally: count.tally(),
+        };
         for called in rows.chunk_by(|a, b| a.score == b.score) {
             called.iter().for_each(|row| count.add_detection(row));
             if count.raw > best.tally.raw {
-                best = Optimum { threshold: called[0].score, tally: count.tally() };
+                best = Optimum {
+                    threshold: called[0].score,
+                    tally: count.tally(),
+                };
             }
         }
         best
@@ -105,7 +128,8 @@ impl ScoredCorpus {
     #[must_use]
     pub fn split_half(&self, cost: CostProfile) -> f64 {
         let (even, odd) = (self.part(|i| i % 2 == 0), self.part(|i| i % 2 == 1));
-        let raw = even.tally(odd.optimum(cost).threshold, cost).raw + odd.tally(even.optimum(cost).threshold, cost).raw;
+        let raw = even.tally(odd.optimum(cost).threshold, cost).raw
+            + odd.tally(even.optimum(cost).threshold, cost).raw;
         cost.normalised(raw, self.windows())
     }
 }
@@ -120,7 +144,12 @@ struct ScoreAccumulator {
 
 impl ScoreAccumulator {
     fn new(windows: usize, cost: CostProfile) -> Self {
-        Self { cost, windows: BTreeMap::new(), raw: -cost.miss * windows as f64, false_positive_rows: 0 }
+        Self {
+            cost,
+            windows: BTreeMap::new(),
+            raw: -cost.miss * windows as f64,
+            false_positive_rows: 0,
+        }
     }
 
     fn add_detection(&mut self, row: &ScoredRow) {
@@ -141,7 +170,11 @@ impl ScoreAccumulator {
     }
 
     fn tally(&self) -> Tally {
-        Tally { raw: self.raw, windows_hit: self.windows.len(), false_positive_rows: self.false_positive_rows }
+        Tally {
+            raw: self.raw,
+            windows_hit: self.windows.len(),
+            false_positive_rows: self.false_positive_rows,
+        }
     }
 }
 
@@ -155,14 +188,23 @@ fn rows(place: usize, series: &LabelledSeries, scores: &[f64]) -> Vec<ScoredRow>
         let inside = series.windows.get(next).filter(|w| w.first <= i);
         let behind = next.checked_sub(1).map(|w| series.windows[w]);
         let (weight, window) = match (inside, behind) {
-            (Some(w), _) => (weight(-((w.last - i + 1) as f64) / w.rows() as f64) / weight(-1.0), Some((place, next))),
+            (Some(w), _) => (
+                weight(-((w.last - i + 1) as f64) / w.rows() as f64) / weight(-1.0),
+                Some((place, next)),
+            ),
             // The distance is measured in window widths from the window's last row. A window with a
             // single row has no width.
-            (None, Some(w)) if w.rows() > 1 => (weight((i - w.last) as f64 / (w.rows() - 1) as f64), None),
+            (None, Some(w)) if w.rows() > 1 => {
+                (weight((i - w.last) as f64 / (w.rows() - 1) as f64), None)
+            }
             (None, _) => (-1.0, None),
         };
         if i >= series.probation() {
-            scored.push(ScoredRow { score: scores.get(i).copied().unwrap_or(0.0), weight, window });
+            scored.push(ScoredRow {
+                score: scores.get(i).copied().unwrap_or(0.0),
+                weight,
+                window,
+            });
         }
     }
     scored

@@ -6,15 +6,21 @@ use crate::{Dataset, DatasetError};
 use picket_diagnosis::root_cause::{Alert, MetricKind, Normality, Period, WindowShape, rank};
 
 /// Faults last three minutes; the five minutes before show the normal level.
-const SHAPE: WindowShape = WindowShape { before: 5, during: 3 };
+const SHAPE: WindowShape = WindowShape {
+    before: 5,
+    during: 3,
+};
 /// Rows around an injection that do not count as normal: one step before it, the fault,
 /// and five steps of recovery.
 const DISTURBED_BEFORE: usize = 1;
 const DISTURBED_AFTER: usize = 8;
 
 fn usable(day: &Day) -> Vec<bool> {
-    let disturbed =
-        |row: usize| day.faults.iter().any(|f| (f.row.saturating_sub(DISTURBED_BEFORE)..f.row + DISTURBED_AFTER).contains(&row));
+    let disturbed = |row: usize| {
+        day.faults.iter().any(|f| {
+            (f.row.saturating_sub(DISTURBED_BEFORE)..f.row + DISTURBED_AFTER).contains(&row)
+        })
+    };
     (0..day.period.rows()).map(|row| !disturbed(row)).collect()
 }
 
@@ -22,9 +28,15 @@ fn usable(day: &Day) -> Vec<bool> {
 fn baseline_metrics(period: &Period, services: &[String]) -> Period {
     let drop = ["PodServerLatencyP95(s)", "PodServerLatencyP99(s)"];
     let of_pods = |s: &&picket_diagnosis::root_cause::Series| {
-        services.contains(&s.node) && s.kind != MetricKind::Network && !drop.contains(&s.metric.as_str()) && s.instance.starts_with(&s.node)
+        services.contains(&s.node)
+            && s.kind != MetricKind::Network
+            && !drop.contains(&s.metric.as_str())
+            && s.instance.starts_with(&s.node)
     };
-    Period { series: period.series.iter().filter(of_pods).cloned().collect(), usable: period.usable.clone() }
+    Period {
+        series: period.series.iter().filter(of_pods).cloned().collect(),
+        usable: period.usable.clone(),
+    }
 }
 
 /// Ranks the services for every fault of a day and evaluates its normal windows. `progress` gets
@@ -37,19 +49,28 @@ fn baseline_metrics(period: &Period, services: &[String]) -> Period {
 /// # Errors
 /// Returns an error if a file cannot be read or has the wrong format, or if the
 /// data set has no such day.
-pub fn evaluate(set: &Dataset, day: &str, mut progress: impl FnMut(usize, usize)) -> Result<RootCauseReport, DatasetError> {
+pub fn evaluate(
+    set: &Dataset,
+    day: &str,
+    mut progress: impl FnMut(usize, usize),
+) -> Result<RootCauseReport, DatasetError> {
     let mut read = read_day(set, day)?;
     read.period.usable = usable(&read);
     let day_name = day;
     let day = &read;
     let total = day.faults.len() + 2;
     let normality = Normality::learn(&day.period, SHAPE);
-    let alert = Alert { node: day.front.clone(), kind: None };
+    let alert = Alert {
+        node: day.front.clone(),
+        kind: None,
+    };
     let is_service = |node: &str| day.services.iter().any(|s| s == node);
     let mut placed = Vec::new();
     let usual = baseline_metrics(&day.period, &day.services);
     for fault in &day.faults {
-        let window = day.period.window(fault.row as i64 - SHAPE.before as i64, SHAPE.length());
+        let window = day
+            .period
+            .window(fault.row as i64 - SHAPE.before as i64, SHAPE.length());
         let ranking = rank(&normality.read(&window), &day.graph, &alert);
         let first = ranking.suspects.iter().find(|s| is_service(&s.node));
         let shown = baseline_metrics(&window, &day.services);
@@ -68,8 +89,20 @@ pub fn evaluate(set: &Dataset, day: &str, mut progress: impl FnMut(usize, usize)
     let rows = day.period.rows();
     let mut count = (0, 0);
     for (done, half) in [0..rows / 2, rows / 2..rows].into_iter().enumerate() {
-        let usable = day.period.usable.iter().enumerate().map(|(row, usable)| *usable && !half.contains(&row)).collect();
-        let normality = Normality::learn(&Period { usable, ..day.period.clone() }, SHAPE);
+        let usable = day
+            .period
+            .usable
+            .iter()
+            .enumerate()
+            .map(|(row, usable)| *usable && !half.contains(&row))
+            .collect();
+        let normality = Normality::learn(
+            &Period {
+                usable,
+                ..day.period.clone()
+            },
+            SHAPE,
+        );
         for from in half.start..(half.end + 1).saturating_sub(SHAPE.length()) {
             if !day.period.are_usable(from..from + SHAPE.length()) {
                 continue;
@@ -80,5 +113,8 @@ pub fn evaluate(set: &Dataset, day: &str, mut progress: impl FnMut(usize, usize)
         }
         progress(day.faults.len() + done + 1, total);
     }
-    Ok(RootCauseReport::new(placed, &NormalWindows::from([(day_name.to_owned(), count)])))
+    Ok(RootCauseReport::new(
+        placed,
+        &NormalWindows::from([(day_name.to_owned(), count)]),
+    ))
 }

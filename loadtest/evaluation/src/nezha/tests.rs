@@ -10,16 +10,35 @@ const DAY: &str = "2020-02-29";
 const AT: usize = 200;
 
 fn clock(row: usize) -> String {
-    format!("{DAY} {:02}:{:02}:19.5 +0000 UTC m=+{row}", row / 60, row % 60)
+    format!(
+        "{DAY} {:02}:{:02}:19.5 +0000 UTC m=+{row}",
+        row / 60,
+        row % 60
+    )
 }
 
 fn pod(name: &str, busy: f64, slow: f64) -> String {
-    let mut text = "Time,TimeStamp,PodName,CpuUsage(m),PodServerLatencyP90(s),PodWorkload(Ops),Unknown\n".to_owned();
+    let mut text =
+        "Time,TimeStamp,PodName,CpuUsage(m),PodServerLatencyP90(s),PodWorkload(Ops),Unknown\n"
+            .to_owned();
     for row in 0..400 {
         let noise = 1.0 + ((row * 37 + name.len() * 11) % 29) as f64 / 500.0;
-        let (busy, slow) = if (AT..AT + 3).contains(&row) { (busy, slow) } else { (1.0, 1.0) };
+        let (busy, slow) = if (AT..AT + 3).contains(&row) {
+            (busy, slow)
+        } else {
+            (1.0, 1.0)
+        };
         // The second column's clock is wrong by years, as in the real data.
-        writeln!(text, "{},{},{name},{},{},{},x", clock(row), 5 + row, noise * busy, noise * slow, 2.0 * noise).unwrap();
+        writeln!(
+            text,
+            "{},{},{name},{},{},{},x",
+            clock(row),
+            5 + row,
+            noise * busy,
+            noise * slow,
+            2.0 * noise
+        )
+        .unwrap();
     }
     text
 }
@@ -27,13 +46,31 @@ fn pod(name: &str, busy: f64, slow: f64) -> String {
 fn write_dataset(home: &Path, calls: bool) {
     let folder = home.join(DAY).join("metric");
     std::fs::create_dir_all(&folder).unwrap();
-    for (name, busy, slow) in [("front-1a-x", 1.0, 1.5), ("cart-2b-y", 1.0, 1.0), ("big-store-3c-z", 9.0, 3.0)] {
-        std::fs::write(folder.join(format!("{name}_metric.csv")), pod(name, busy, slow)).unwrap();
+    for (name, busy, slow) in [
+        ("front-1a-x", 1.0, 1.5),
+        ("cart-2b-y", 1.0, 1.0),
+        ("big-store-3c-z", 9.0, 3.0),
+    ] {
+        std::fs::write(
+            folder.join(format!("{name}_metric.csv")),
+            pod(name, busy, slow),
+        )
+        .unwrap();
     }
     let mut front = "Time,TimeStamp,ServiceName,SuccessRate(%),LatencyP90(s)\n".to_owned();
     for row in 0..400 {
-        let slow = if (AT..AT + 3).contains(&row) { 1.5 } else { 1.0 };
-        writeln!(front, "{},{row},Front,100,{}", clock(row), slow * (1.0 + (row % 13) as f64 / 300.0)).unwrap();
+        let slow = if (AT..AT + 3).contains(&row) {
+            1.5
+        } else {
+            1.0
+        };
+        writeln!(
+            front,
+            "{},{row},Front,100,{}",
+            clock(row),
+            slow * (1.0 + (row % 13) as f64 / 300.0)
+        )
+        .unwrap();
     }
     std::fs::write(folder.join("front_service.csv"), front).unwrap();
     if calls {
@@ -53,9 +90,16 @@ fn finds_busy_pod_with_and_without_graph() {
         let home = tempfile::tempdir().unwrap();
         write_dataset(home.path(), calls);
         let report = evaluate(&Dataset::open(home.path()).unwrap(), DAY, |_, _| ()).unwrap();
-        assert_eq!((report.top1, report.cases, report.top1_named), (1.0, 1, 1.0), "{report:?}");
+        assert_eq!(
+            (report.top1, report.cases, report.top1_named),
+            (1.0, 1, 1.0),
+            "{report:?}"
+        );
         assert_eq!(report.placed[0].first.as_deref(), Some("big-store"));
-        assert!(report.specificity > 0.9 && report.normal_windows > 350, "{report:?}");
+        assert!(
+            report.specificity > 0.9 && report.normal_windows > 350,
+            "{report:?}"
+        );
     }
 }
 
@@ -73,13 +117,23 @@ fn errors_include_line_number() {
             other => panic!("{other}"),
         }
     };
-    let (store, faults) = (format!("{DAY}/metric/big-store-3c-z_metric.csv"), format!("{DAY}-fault_list.json"));
-    assert_eq!(corrupt(&store, ",5,big-store-3c-z,", ",5,big-store-3c-z,much"), 2);
+    let (store, faults) = (
+        format!("{DAY}/metric/big-store-3c-z_metric.csv"),
+        format!("{DAY}-fault_list.json"),
+    );
+    assert_eq!(
+        corrupt(&store, ",5,big-store-3c-z,", ",5,big-store-3c-z,much"),
+        2
+    );
     assert_eq!(corrupt(&store, " 00:03:19.5", " soon"), 5);
     assert_eq!(corrupt(&store, ",x\n", "\n"), 2);
     assert_eq!(corrupt(&store, "PodName", "Nothing"), 1);
     assert_eq!(corrupt(&faults, "inject_time\"", "time\""), 0);
-    assert_eq!(corrupt(&faults, "03:19:30", "23:19:30"), 0, "a fault outside the metrics");
+    assert_eq!(
+        corrupt(&faults, "03:19:30", "23:19:30"),
+        0,
+        "a fault outside the metrics"
+    );
     assert_eq!(corrupt(&faults, "]}", "]"), 1);
 }
 
@@ -88,10 +142,20 @@ fn reports_missing_day() {
     let home = tempfile::tempdir().unwrap();
     write_dataset(home.path(), true);
     let set = Dataset::open(home.path()).unwrap();
-    assert!(matches!(evaluate(&set, "1999-01-01", |_, _| ()), Err(DatasetError::Missing { .. })));
+    assert!(matches!(
+        evaluate(&set, "1999-01-01", |_, _| ()),
+        Err(DatasetError::Missing { .. })
+    ));
     let list = home.path().join(format!("{DAY}-fault_list.json"));
     std::fs::rename(&list, home.path().join("list.json")).unwrap();
-    assert_eq!(evaluate(&set, DAY, |_, _| ()).unwrap().cases, 1, "the list is known by its times");
+    assert_eq!(
+        evaluate(&set, DAY, |_, _| ()).unwrap().cases,
+        1,
+        "the list is known by its times"
+    );
     std::fs::remove_file(home.path().join("list.json")).unwrap();
-    assert!(matches!(evaluate(&set, DAY, |_, _| ()), Err(DatasetError::Missing { .. })));
+    assert!(matches!(
+        evaluate(&set, DAY, |_, _| ()),
+        Err(DatasetError::Missing { .. })
+    ));
 }

@@ -3,7 +3,9 @@
 use super::read::{Incident, Metrics, Scenario, scenarios};
 use crate::root_cause::{CaseResult, NormalWindows, RootCauseReport, by_largest_z, position};
 use crate::{Dataset, DatasetError};
-use picket_diagnosis::root_cause::{Alert, MetricKind, Normality, Period, Series, WindowShape, rank};
+use picket_diagnosis::root_cause::{
+    Alert, MetricKind, Normality, Period, Series, WindowShape, rank,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The metric that raised the alarm: node, metric and statistic.
@@ -20,7 +22,10 @@ fn kind(metric: &str) -> MetricKind {
 
 /// Returns each node's series of the given metric and statistic, and its requests.
 fn period(metrics: &Metrics, metric: &str, statistic: &str) -> Period {
-    let wanted = metrics.columns.iter().filter(|((_, m, s), _)| (m == metric && s == statistic) || m == "requests");
+    let wanted = metrics
+        .columns
+        .iter()
+        .filter(|((_, m, s), _)| (m == metric && s == statistic) || m == "requests");
     let series = wanted.map(|((node, metric, _), readings)| Series {
         node: node.clone(),
         instance: String::new(),
@@ -28,33 +33,70 @@ fn period(metrics: &Metrics, metric: &str, statistic: &str) -> Period {
         kind: kind(metric),
         readings: readings.clone(),
     });
-    Period { series: series.collect(), usable: Vec::new() }
+    Period {
+        series: series.collect(),
+        usable: Vec::new(),
+    }
 }
 
 /// Returns how the incident's rows are divided: those before the alarm's step (at
 /// least one) and the rest.
 fn shape(incident: &Incident) -> WindowShape {
     let rows = incident.metrics.times.len();
-    let begun = incident.metrics.times.partition_point(|time| *time <= incident.at);
-    let before = begun.saturating_sub(1).clamp(1, rows.saturating_sub(1).max(1));
-    WindowShape { before, during: rows.saturating_sub(before).max(1) }
+    let begun = incident
+        .metrics
+        .times
+        .partition_point(|time| *time <= incident.at);
+    let before = begun
+        .saturating_sub(1)
+        .clamp(1, rows.saturating_sub(1).max(1));
+    WindowShape {
+        before,
+        during: rows.saturating_sub(before).max(1),
+    }
 }
 
-fn rank_incident(scenario: &Scenario, incident: &Incident, learned: &mut BTreeMap<(WindowShape, AlarmMetric), Normality>) -> CaseResult {
+fn rank_incident(
+    scenario: &Scenario,
+    incident: &Incident,
+    learned: &mut BTreeMap<(WindowShape, AlarmMetric), Normality>,
+) -> CaseResult {
     let shape = shape(incident);
-    let alarm = (incident.node.clone(), incident.metric.clone(), incident.statistic.clone());
+    let alarm = (
+        incident.node.clone(),
+        incident.metric.clone(),
+        incident.statistic.clone(),
+    );
     let normal = period(&scenario.normal, &incident.metric, &incident.statistic);
-    let normality = learned.entry((shape, alarm)).or_insert_with(|| Normality::learn(&normal, shape));
+    let normality = learned
+        .entry((shape, alarm))
+        .or_insert_with(|| Normality::learn(&normal, shape));
     let window = period(&incident.metrics, &incident.metric, &incident.statistic);
-    let alert = Alert { node: incident.node.clone(), kind: Some(kind(&incident.metric)) };
+    let alert = Alert {
+        node: incident.node.clone(),
+        kind: Some(kind(&incident.metric)),
+    };
     let ranking = rank(&normality.read(&window), &scenario.graph, &alert);
     // The comparison needs the same series on both sides.
     let common: BTreeSet<_> = window.series.iter().map(|s| (&s.node, &s.metric)).collect();
-    let usual: Vec<_> = normal.series.iter().filter(|s| common.contains(&(&s.node, &s.metric))).cloned().collect();
-    let known: BTreeSet<_> = usual.iter().map(|s| (s.node.clone(), s.metric.clone())).collect();
+    let usual: Vec<_> = normal
+        .series
+        .iter()
+        .filter(|s| common.contains(&(&s.node, &s.metric)))
+        .cloned()
+        .collect();
+    let known: BTreeSet<_> = usual
+        .iter()
+        .map(|s| (s.node.clone(), s.metric.clone()))
+        .collect();
     let mut shown = window.clone();
-    shown.series.retain(|s| known.contains(&(s.node.clone(), s.metric.clone())));
-    let usual = Period { series: usual, usable: Vec::new() };
+    shown
+        .series
+        .retain(|s| known.contains(&(s.node.clone(), s.metric.clone())));
+    let usual = Period {
+        series: usual,
+        usable: Vec::new(),
+    };
     CaseResult {
         case: incident.name.clone(),
         part: incident.part.clone(),
@@ -62,7 +104,11 @@ fn rank_incident(scenario: &Scenario, incident: &Incident, learned: &mut BTreeMa
         position: position(&ranking, &incident.root_cause, |_| true),
         named: ranking.stands_out,
         first: ranking.suspects.first().map(|s| s.node.clone()),
-        reasons: ranking.suspects.first().map(|s| s.reasons.clone()).unwrap_or_default(),
+        reasons: ranking
+            .suspects
+            .first()
+            .map(|s| s.reasons.clone())
+            .unwrap_or_default(),
         by_largest_z: by_largest_z(&usual, &shown, shape.before, &incident.root_cause),
     }
 }
@@ -72,16 +118,30 @@ fn rank_incident(scenario: &Scenario, incident: &Incident, learned: &mut BTreeMa
 /// period, so that no window is compared with itself.
 fn normal_windows(scenario: &Scenario, count: &mut (usize, usize)) {
     let mut shapes: BTreeMap<WindowShape, usize> = BTreeMap::new();
-    scenario.incidents.iter().for_each(|i| *shapes.entry(shape(i)).or_default() += 1);
-    let Some((shape, _)) = shapes.into_iter().max_by_key(|(_, count)| *count) else { return };
-    let alarms: BTreeSet<AlarmMetric> =
-        scenario.incidents.iter().map(|i| (i.node.clone(), i.metric.clone(), i.statistic.clone())).collect();
+    scenario
+        .incidents
+        .iter()
+        .for_each(|i| *shapes.entry(shape(i)).or_default() += 1);
+    let Some((shape, _)) = shapes.into_iter().max_by_key(|(_, count)| *count) else {
+        return;
+    };
+    let alarms: BTreeSet<AlarmMetric> = scenario
+        .incidents
+        .iter()
+        .map(|i| (i.node.clone(), i.metric.clone(), i.statistic.clone()))
+        .collect();
     let rows = scenario.normal.times.len();
     for (node, metric, statistic) in alarms {
         let whole = period(&scenario.normal, &metric, &statistic);
-        let alert = Alert { node, kind: Some(kind(&metric)) };
+        let alert = Alert {
+            node,
+            kind: Some(kind(&metric)),
+        };
         for half in [0..rows / 2, rows / 2..rows] {
-            let other = Period { usable: (0..rows).map(|row| !half.contains(&row)).collect(), ..whole.clone() };
+            let other = Period {
+                usable: (0..rows).map(|row| !half.contains(&row)).collect(),
+                ..whole.clone()
+            };
             let normality = Normality::learn(&other, shape);
             for from in half.start..(half.end + 1).saturating_sub(shape.length()) {
                 let evidence = normality.read(&whole.window(from as i64, shape.length()));
@@ -103,7 +163,10 @@ fn normal_windows(scenario: &Scenario, count: &mut (usize, usize)) {
 ///
 /// # Errors
 /// Returns an error if a file cannot be read or has the wrong format.
-pub fn evaluate(set: &Dataset, mut progress: impl FnMut(usize, usize)) -> Result<RootCauseReport, DatasetError> {
+pub fn evaluate(
+    set: &Dataset,
+    mut progress: impl FnMut(usize, usize),
+) -> Result<RootCauseReport, DatasetError> {
     let scenarios = scenarios(set)?;
     let total = scenarios.iter().map(|s| s.incidents.len() + 1).sum();
     let (mut placed, mut normal, mut done) = (Vec::new(), NormalWindows::new(), 0);

@@ -48,8 +48,17 @@ fn graph(table: &Table) -> Result<CallGraph, DatasetError> {
     let name = |row: usize, column: usize| table.rows[row][column].trim();
     // Reject inconsistent spellings, which would split a node in two.
     let callers: BTreeSet<&str> = (1..table.rows.len()).map(|row| name(row, 0)).collect();
-    if let Some(column) = (1..table.rows[0].len()).find(|column| !callers.is_empty() && !callers.contains(name(0, *column))) {
-        return Err(table.error_at(0, &format!("column {} refers to `{}`, which has no row", column + 1, name(0, column))));
+    if let Some(column) = (1..table.rows[0].len())
+        .find(|column| !callers.is_empty() && !callers.contains(name(0, *column)))
+    {
+        return Err(table.error_at(
+            0,
+            &format!(
+                "column {} refers to `{}`, which has no row",
+                column + 1,
+                name(0, column)
+            ),
+        ));
     }
     for row in 1..table.rows.len() {
         for column in 1..table.rows[row].len() {
@@ -58,12 +67,19 @@ fn graph(table: &Table) -> Result<CallGraph, DatasetError> {
             }
         }
     }
-    if graph.is_empty() { Err(table.error_at(0, "the graph has no edges")) } else { Ok(graph) }
+    if graph.is_empty() {
+        Err(table.error_at(0, "the graph has no edges"))
+    } else {
+        Ok(graph)
+    }
 }
 
 fn metrics(table: &Table) -> Result<Metrics, DatasetError> {
     if table.rows.len() < 4 {
-        return Err(table.error_at(table.rows.len().saturating_sub(1), "three header rows and readings are expected"));
+        return Err(table.error_at(
+            table.rows.len().saturating_sub(1),
+            "three header rows and readings are expected",
+        ));
     }
     // The time column may have its name in a row of its own.
     let is_time = |row: usize| table.rows[row][0].trim().parse::<f64>().is_ok();
@@ -72,7 +88,10 @@ fn metrics(table: &Table) -> Result<Metrics, DatasetError> {
     for row in first..table.rows.len() {
         let time = table.number(row, 0)?;
         if time.is_nan() || times.last().is_some_and(|last| *last >= time) {
-            return Err(table.error_at(row, "the time is missing or not later than in the previous row"));
+            return Err(table.error_at(
+                row,
+                "the time is missing or not later than in the previous row",
+            ));
         }
         times.push(time);
     }
@@ -81,9 +100,12 @@ fn metrics(table: &Table) -> Result<Metrics, DatasetError> {
     }
     let mut columns = BTreeMap::new();
     for column in 1..table.rows[0].len() {
-        let [node, metric, statistic] = [0, 1, 2].map(|row| table.rows[row][column].trim().to_owned());
+        let [node, metric, statistic] =
+            [0, 1, 2].map(|row| table.rows[row][column].trim().to_owned());
         let key = (node, metric, statistic);
-        let readings: Result<Vec<_>, _> = (first..table.rows.len()).map(|row| table.number(row, column)).collect();
+        let readings: Result<Vec<_>, _> = (first..table.rows.len())
+            .map(|row| table.number(row, column))
+            .collect();
         columns.insert(key, readings?);
     }
     Ok(Metrics { times, columns })
@@ -93,24 +115,53 @@ fn metrics(table: &Table) -> Result<Metrics, DatasetError> {
 struct Target(String, String, String, f64, String);
 
 fn target(path: &Path) -> Result<Target, DatasetError> {
-    let text = picket_files::read_text(path).map_err(|error| DatasetError::Io { path: path.to_owned(), error })?;
-    let wrong = |line: usize, why: String| DatasetError::Malformed { path: path.to_owned(), line, why };
-    let json: serde_json::Value = serde_json::from_str(&text).map_err(|e| wrong(e.line(), e.to_string()))?;
-    let text = |at: &str| json.pointer(at).and_then(serde_json::Value::as_str).map(str::to_owned);
+    let text = picket_files::read_text(path).map_err(|error| DatasetError::Io {
+        path: path.to_owned(),
+        error,
+    })?;
+    let wrong = |line: usize, why: String| DatasetError::Malformed {
+        path: path.to_owned(),
+        line,
+        why,
+    };
+    let json: serde_json::Value =
+        serde_json::from_str(&text).map_err(|e| wrong(e.line(), e.to_string()))?;
+    let text = |at: &str| {
+        json.pointer(at)
+            .and_then(serde_json::Value::as_str)
+            .map(str::to_owned)
+    };
     let need = |at: &str| text(at).ok_or_else(|| wrong(0, format!("no text at {at}")));
-    let at = json.pointer("/target/timestamp").and_then(serde_json::Value::as_f64);
+    let at = json
+        .pointer("/target/timestamp")
+        .and_then(serde_json::Value::as_f64);
     let at = at.ok_or_else(|| wrong(0, "no number at /target/timestamp".to_owned()))?;
     let statistic = text("/target/agg").unwrap_or_else(|| "Average".to_owned());
-    Ok(Target(need("/target/node")?, need("/target/metric")?, statistic, at, need("/root_cause/node")?))
+    Ok(Target(
+        need("/target/node")?,
+        need("/target/metric")?,
+        statistic,
+        at,
+        need("/root_cause/node")?,
+    ))
 }
 
 /// Returns the metrics that belong to a target: the only ones in its folder, or those
 /// with the same file name.
-fn metrics_for_target<'a>(target: &Path, tables: &'a BTreeMap<PathBuf, Table>) -> Option<&'a Table> {
-    let near: Vec<_> = tables.values().filter(|t| t.path.parent() == target.parent()).collect();
+fn metrics_for_target<'a>(
+    target: &Path,
+    tables: &'a BTreeMap<PathBuf, Table>,
+) -> Option<&'a Table> {
+    let near: Vec<_> = tables
+        .values()
+        .filter(|t| t.path.parent() == target.parent())
+        .collect();
     match near.as_slice() {
         [only] => Some(*only),
-        several => several.iter().copied().find(|t| t.path.file_stem() == target.file_stem()),
+        several => several
+            .iter()
+            .copied()
+            .find(|t| t.path.file_stem() == target.file_stem()),
     }
 }
 
@@ -124,22 +175,36 @@ pub(super) fn scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetError> {
                 match table.rows[0][0].trim().to_ascii_lowercase().as_str() {
                     "" => graphs.insert(path, table),
                     "microservice" => tables.insert(path, table),
-                    other => return Err(table.error_at(0, &format!("begins with `{other}`: neither a graph nor metrics"))),
+                    other => {
+                        return Err(table.error_at(
+                            0,
+                            &format!("begins with `{other}`: neither a graph nor metrics"),
+                        ));
+                    }
                 };
             }
             Some("json") => targets.push(path),
             _ => {}
         }
     }
-    let missing = |what: &str| DatasetError::Missing { path: set.folder().to_owned(), what: what.to_owned() };
+    let missing = |what: &str| DatasetError::Missing {
+        path: set.folder().to_owned(),
+        what: what.to_owned(),
+    };
     let folder = |path: &Path| path.parent().unwrap_or_else(|| Path::new("")).to_owned();
-    let relative = |path: &Path| path.strip_prefix(set.folder()).unwrap_or(path).display().to_string();
+    let relative = |path: &Path| {
+        path.strip_prefix(set.folder())
+            .unwrap_or(path)
+            .display()
+            .to_string()
+    };
     let mut scenarios = Vec::new();
     for (path, table) in &graphs {
         let home = folder(path);
         let mut incidents = Vec::new();
         for path in targets.iter().filter(|t| t.starts_with(&home)) {
-            let found = metrics_for_target(path, &tables).ok_or_else(|| missing(&format!("metrics beside {}", path.display())))?;
+            let found = metrics_for_target(path, &tables)
+                .ok_or_else(|| missing(&format!("metrics beside {}", path.display())))?;
             let Target(node, metric, statistic, at, root_cause) = target(path)?;
             let place = folder(path);
             let (part, name) = (relative(&folder(&place)), relative(&place));
@@ -147,15 +212,46 @@ pub(super) fn scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetError> {
             let alarm = (node, metric, statistic);
             if !metrics.columns.contains_key(&alarm) {
                 let (node, metric, statistic) = alarm;
-                return Err(found.error_at(0, &format!("no column of `{node}`, `{metric}`, `{statistic}`, which {} names", path.display())));
+                return Err(found.error_at(
+                    0,
+                    &format!(
+                        "no column of `{node}`, `{metric}`, `{statistic}`, which {} names",
+                        path.display()
+                    ),
+                ));
             }
             let (node, metric, statistic) = alarm;
-            incidents.push(Incident { name, part, node, metric, statistic, at, root_cause, metrics });
+            incidents.push(Incident {
+                name,
+                part,
+                node,
+                metric,
+                statistic,
+                at,
+                root_cause,
+                metrics,
+            });
         }
-        let has_target = |t: &Table| targets.iter().any(|target| target.parent() == t.path.parent());
-        let normal = tables.values().find(|t| t.path.starts_with(&home) && !has_target(t));
-        let normal = normal.ok_or_else(|| missing(&format!("metrics of a normal period below {}", home.display())))?;
-        scenarios.push(Scenario { name: relative(&home), graph: graph(table)?, normal: metrics(normal)?, incidents });
+        let has_target = |t: &Table| {
+            targets
+                .iter()
+                .any(|target| target.parent() == t.path.parent())
+        };
+        let normal = tables
+            .values()
+            .find(|t| t.path.starts_with(&home) && !has_target(t));
+        let normal = normal.ok_or_else(|| {
+            missing(&format!(
+                "metrics of a normal period below {}",
+                home.display()
+            ))
+        })?;
+        scenarios.push(Scenario {
+            name: relative(&home),
+            graph: graph(table)?,
+            normal: metrics(normal)?,
+            incidents,
+        });
     }
     if scenarios.iter().all(|s| s.incidents.is_empty()) {
         return Err(missing("graph with incidents"));

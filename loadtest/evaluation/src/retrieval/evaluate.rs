@@ -72,26 +72,51 @@ pub fn evaluate(
     clock_ms: impl Fn() -> f64,
     mut progress: impl FnMut(usize, usize),
 ) -> PortResult<RetrievalReport> {
-    let (mut positions, mut times_ms, mut misses, mut without) = (Vec::new(), Vec::new(), Vec::new(), 0);
+    let (mut positions, mut times_ms, mut misses, mut without) =
+        (Vec::new(), Vec::new(), Vec::new(), 0);
     for question in questions {
         let begun = clock_ms();
         let order = ranked(retriever, &question.query)?;
         times_ms.push(clock_ms() - begun);
-        let position = order.iter().position(|id| question.relevant.contains(id)).map(|index| index + 1);
+        let position = order
+            .iter()
+            .position(|id| question.relevant.contains(id))
+            .map(|index| index + 1);
         if position != Some(1) {
             let (query, relevant) = (question.query.clone(), question.relevant.clone());
-            misses.push(Miss { query, position, first: order.into_iter().next(), relevant });
+            misses.push(Miss {
+                query,
+                position,
+                first: order.into_iter().next(),
+                relevant,
+            });
         }
-        without += usize::from(question.relevant.iter().all(|id| retriever.get(id).is_none()));
+        without += usize::from(
+            question
+                .relevant
+                .iter()
+                .all(|id| retriever.get(id).is_none()),
+        );
         positions.push(position);
         progress(positions.len(), questions.len());
     }
     let count = questions.len().max(1) as f64;
-    let within = |most: usize| positions.iter().filter(|p| p.is_some_and(|p| p <= most)).count() as f64 / count;
+    let within = |most: usize| {
+        positions
+            .iter()
+            .filter(|p| p.is_some_and(|p| p <= most))
+            .count() as f64
+            / count
+    };
     Ok(RetrievalReport {
         recall_at_1: within(1),
         recall_at_5: within(5),
-        mrr: positions.iter().flatten().map(|p| 1.0 / *p as f64).sum::<f64>() / count,
+        mrr: positions
+            .iter()
+            .flatten()
+            .map(|p| 1.0 / *p as f64)
+            .sum::<f64>()
+            / count,
         queries: questions.len(),
         queries_without_document: without,
         documents: retriever.documents().len(),

@@ -33,8 +33,8 @@ pub struct Question {
     pub relevant: BTreeSet<DocumentId>,
 }
 
-/// Reads documents, one JSON object with `id`, `title` and `text` per line. The file may be compressed with xz or gzip, regardless of
-/// its name.
+/// Reads documents, one JSON object with `id`, `title` and `text` per line. The file may be
+/// compressed with xz or gzip, regardless of its name.
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, is empty, or has a line that is not a document.
@@ -58,12 +58,28 @@ pub fn documents(path: &Path) -> Result<Vec<Document>, DatasetError> {
 pub fn questions(path: &Path, hard: bool) -> Result<Vec<Question>, DatasetError> {
     let lines: Vec<(usize, QueryLine)> = lines(path, "query")?;
     let question = |(number, line): (usize, QueryLine)| {
-        let malformed = |why: &str| DatasetError::Malformed { path: path.to_owned(), line: number, why: why.to_owned() };
-        let query = if hard { line.query_no_name.ok_or_else(|| malformed("missing `query_no_name`"))? } else { line.query };
+        let malformed = |why: &str| DatasetError::Malformed {
+            path: path.to_owned(),
+            line: number,
+            why: why.to_owned(),
+        };
+        let query = if hard {
+            line.query_no_name
+                .ok_or_else(|| malformed("missing `query_no_name`"))?
+        } else {
+            line.query
+        };
         if line.rel.is_empty() {
             return Err(malformed("`rel` names no document"));
         }
-        Ok(Question { query, relevant: line.rel.iter().map(|id| DocumentId::from(id.as_str())).collect() })
+        Ok(Question {
+            query,
+            relevant: line
+                .rel
+                .iter()
+                .map(|id| DocumentId::from(id.as_str()))
+                .collect(),
+        })
     };
     lines.into_iter().map(question).collect()
 }
@@ -80,7 +96,11 @@ pub fn strip_alert_name(document: &Document) -> Document {
             text = without(&text, name);
         }
     }
-    Document { title: String::new(), text, ..document.clone() }
+    Document {
+        title: String::new(),
+        text,
+        ..document.clone()
+    }
 }
 
 fn without(text: &str, name: &str) -> String {
@@ -97,7 +117,10 @@ fn without(text: &str, name: &str) -> String {
 }
 
 /// Parses every line that is not empty and returns it with its number, from 1.
-pub(crate) fn lines<T: DeserializeOwned>(path: &Path, what: &str) -> Result<Vec<(usize, T)>, DatasetError> {
+pub(crate) fn lines<T: DeserializeOwned>(
+    path: &Path,
+    what: &str,
+) -> Result<Vec<(usize, T)>, DatasetError> {
     let text = dataset::unpacked_text(path)?;
     let parsed = |(index, line): (usize, &str)| {
         let malformed = |error: serde_json::Error| DatasetError::Malformed {
@@ -107,9 +130,17 @@ pub(crate) fn lines<T: DeserializeOwned>(path: &Path, what: &str) -> Result<Vec<
         };
         Ok((index + 1, serde_json::from_str(line).map_err(malformed)?))
     };
-    let found: Vec<_> = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()).map(parsed).collect::<Result<_, _>>()?;
+    let found: Vec<_> = text
+        .lines()
+        .enumerate()
+        .filter(|(_, line)| !line.trim().is_empty())
+        .map(parsed)
+        .collect::<Result<_, _>>()?;
     if found.is_empty() {
-        return Err(DatasetError::Missing { path: path.to_owned(), what: what.to_owned() });
+        return Err(DatasetError::Missing {
+            path: path.to_owned(),
+            what: what.to_owned(),
+        });
     }
     Ok(found)
 }

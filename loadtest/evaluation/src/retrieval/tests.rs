@@ -37,13 +37,40 @@ fn reports_ranks_and_latency() {
         let retriever = Retriever::new(runbooks.clone(), embedder).unwrap();
         let (now, steps) = (Cell::new(0.0), Cell::new(0));
         let clock_ms = || now.replace(now.get() + 2.5);
-        let report = evaluate(&retriever, &asked, clock_ms, |_, total| steps.set(steps.get() + total)).unwrap();
+        let report = evaluate(&retriever, &asked, clock_ms, |_, total| {
+            steps.set(steps.get() + total)
+        })
+        .unwrap();
         // The right documents are first, first, second and not found.
-        assert_eq!((report.recall_at_1, report.recall_at_5, report.mrr), (0.5, 0.75, 0.625));
-        assert_eq!((report.queries, report.documents, report.queries_without_document, steps.get()), (4, 3, 1, 16));
-        assert_eq!((report.ms_per_query_p50, report.ms_per_query_p95), (2.5, 2.5));
-        let places: Vec<_> = report.misses.iter().map(|m| (m.position, m.first.clone())).collect();
-        assert_eq!(places, [(Some(2), Some(DocumentId::from("a:QueueGrows"))), (None, Some(DocumentId::from("a:QueueGrows")))]);
+        assert_eq!(
+            (report.recall_at_1, report.recall_at_5, report.mrr),
+            (0.5, 0.75, 0.625)
+        );
+        assert_eq!(
+            (
+                report.queries,
+                report.documents,
+                report.queries_without_document,
+                steps.get()
+            ),
+            (4, 3, 1, 16)
+        );
+        assert_eq!(
+            (report.ms_per_query_p50, report.ms_per_query_p95),
+            (2.5, 2.5)
+        );
+        let places: Vec<_> = report
+            .misses
+            .iter()
+            .map(|m| (m.position, m.first.clone()))
+            .collect();
+        assert_eq!(
+            places,
+            [
+                (Some(2), Some(DocumentId::from("a:QueueGrows"))),
+                (None, Some(DocumentId::from("a:QueueGrows")))
+            ]
+        );
     }
 }
 
@@ -52,12 +79,21 @@ fn hard_variant_removes_alert_names() {
     let home = tempfile::tempdir().unwrap();
     let runbooks = documents(&write_file(home.path(), "d", DOCUMENTS)).unwrap();
     let disk = strip_alert_name(&runbooks[0]);
-    assert_eq!((disk.title.as_str(), &disk.id), ("", &DocumentId::from("a:DiskNearlyFull")));
-    assert_eq!(disk.text, "# \n\n## Meaning\n\nA volume has little space left; `` fires.");
+    assert_eq!(
+        (disk.title.as_str(), &disk.id),
+        ("", &DocumentId::from("a:DiskNearlyFull"))
+    );
+    assert_eq!(
+        disk.text,
+        "# \n\n## Meaning\n\nA volume has little space left; `` fires."
+    );
     let asked = questions(&write_file(home.path(), "q", QUERIES), true).unwrap();
     assert_eq!(asked[0].query, "The volume is running out of space");
     // The same alert with a title in words.
-    let titled = picket_core::knowledge::Document { title: "Disk — nearly full".into(), ..runbooks[0].clone() };
+    let titled = picket_core::knowledge::Document {
+        title: "Disk — nearly full".into(),
+        ..runbooks[0].clone()
+    };
     assert_eq!(strip_alert_name(&titled).text, disk.text);
 }
 
@@ -67,24 +103,46 @@ fn detects_compression_by_magic_bytes() {
     let plain = write_file(home.path(), "plain.xz", DOCUMENTS);
     for tool in ["xz", "gzip"] {
         let packed = home.path().join(format!("set-{tool}"));
-        let made = Command::new(tool).args(["-c"]).stdin(std::fs::File::open(&plain).unwrap()).output().unwrap();
+        let made = Command::new(tool)
+            .args(["-c"])
+            .stdin(std::fs::File::open(&plain).unwrap())
+            .output()
+            .unwrap();
         std::fs::write(&packed, made.stdout).unwrap();
         assert_eq!(documents(&packed).unwrap(), documents(&plain).unwrap());
         let torn = std::fs::read(&packed).unwrap();
         std::fs::write(&packed, &torn[..torn.len() / 2]).unwrap();
-        assert!(matches!(documents(&packed), Err(DatasetError::Unpack { .. })), "{tool}");
+        assert!(
+            matches!(documents(&packed), Err(DatasetError::Unpack { .. })),
+            "{tool}"
+        );
     }
 }
 
 #[test]
 fn errors_include_line_number() {
     let home = tempfile::tempdir().unwrap();
-    let error = |text: &str| questions(&write_file(home.path(), "q", text), true).unwrap_err().to_string();
+    let error = |text: &str| {
+        questions(&write_file(home.path(), "q", text), true)
+            .unwrap_err()
+            .to_string()
+    };
     assert!(error("{\"query\": 1}").contains("line 1: invalid query"));
-    assert!(error("\n{\"query\": \"a\", \"rel\": [\"x\"]}").contains("line 2: missing `query_no_name`"));
-    assert!(error("{\"query\": \"a\", \"query_no_name\": \"b\", \"rel\": []}").contains("`rel` names no document"));
+    assert!(
+        error("\n{\"query\": \"a\", \"rel\": [\"x\"]}").contains("line 2: missing `query_no_name`")
+    );
+    assert!(
+        error("{\"query\": \"a\", \"query_no_name\": \"b\", \"rel\": []}")
+            .contains("`rel` names no document")
+    );
     assert!(error(" \n").contains("contains no query"));
-    assert!(matches!(documents(&home.path().join("absent")), Err(DatasetError::Io { .. })));
+    assert!(matches!(
+        documents(&home.path().join("absent")),
+        Err(DatasetError::Io { .. })
+    ));
     std::fs::write(home.path().join("q"), b"a\xff").unwrap();
-    assert!(matches!(documents(&home.path().join("q")), Err(DatasetError::Malformed { line: 0, .. })));
+    assert!(matches!(
+        documents(&home.path().join("q")),
+        Err(DatasetError::Malformed { line: 0, .. })
+    ));
 }

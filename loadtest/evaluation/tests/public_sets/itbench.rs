@@ -16,7 +16,8 @@ fn itbench_has_no_wrong_actions() {
         );
     }
     eprintln!(
-        "top1 {:.3} top3 {:.3} of {}, by chance {:.3}; named {}, abstained {}; acts {}, wrong {}; unknown {:?}",
+        "top1 {:.3} top3 {:.3} of {}, by chance {:.3}; named {}, abstained {}; acts {}, wrong {}; \
+         unknown {:?}",
         report.top1,
         report.top3,
         report.cases,
@@ -27,7 +28,13 @@ fn itbench_has_no_wrong_actions() {
         report.acts_wrong,
         report.unknown
     );
-    assert_eq!(report.scenarios, report.cases + report.not_rankable + report.no_alerts + report.no_truth);
-    assert!(report.cases > 0 && report.alerts > report.alerts_unknown + report.alerts_unplaced, "{report:?}");
+    assert_eq!(
+        report.scenarios,
+        report.cases + report.not_rankable + report.no_alerts + report.no_truth
+    );
+    assert!(
+        report.cases > 0 && report.alerts > report.alerts_unknown + report.alerts_unplaced,
+        "{report:?}"
+    );
     assert_eq!(report.acts_wrong, 0, "{report:?}");
 }

@@ -5,7 +5,9 @@ use crate::data;
 use flate2::read::GzDecoder;
 use picket_detection::StreamProfile;
 use picket_evaluation::Dataset;
-use picket_evaluation::nab::{Corpus, CostProfile, NabReport, ScoredCorpus, detect, evaluate, report};
+use picket_evaluation::nab::{
+    Corpus, CostProfile, NabReport, ScoredCorpus, detect, evaluate, report,
+};
 use std::io::Read as _;
 
 fn set() -> Dataset {
@@ -15,12 +17,25 @@ fn set() -> Dataset {
 /// Reads the published scores of a detector by series and row; rows that are not listed scored 0.
 fn published(set: &Dataset, corpus: &Corpus, detector: &str) -> Vec<Vec<f64>> {
     let name = format!("{detector}_anomaly_scores.csv.gz");
-    let path = set.files().unwrap().into_iter().find(|p| p.ends_with(&name)).unwrap();
+    let path = set
+        .files()
+        .unwrap()
+        .into_iter()
+        .find(|p| p.ends_with(&name))
+        .unwrap();
     let mut text = String::new();
-    GzDecoder::new(std::fs::File::open(path).unwrap()).read_to_string(&mut text).unwrap();
-    let mut scores: Vec<Vec<f64>> = corpus.series.iter().map(|s| vec![0.0; s.rows.len()]).collect();
+    GzDecoder::new(std::fs::File::open(path).unwrap())
+        .read_to_string(&mut text)
+        .unwrap();
+    let mut scores: Vec<Vec<f64>> = corpus
+        .series
+        .iter()
+        .map(|s| vec![0.0; s.rows.len()])
+        .collect();
     for line in text.lines().skip(1) {
-        let [file, row, score] = line.split(',').collect::<Vec<_>>()[..] else { panic!("{line}") };
+        let [file, row, score] = line.split(',').collect::<Vec<_>>()[..] else {
+            panic!("{line}")
+        };
         let series = corpus.series.iter().position(|s| s.name == file).unwrap();
         scores[series][row.parse::<usize>().unwrap()] = score.parse().unwrap();
     }
@@ -42,9 +57,19 @@ fn reproduces_published_scores() {
     let corpus = Corpus::read(&set).unwrap();
     for (detector, expected) in EXPECTED {
         let scored = ScoredCorpus::new(&corpus, &published(&set, &corpus, detector));
-        for (cost, expected) in [CostProfile::STANDARD, CostProfile::LOW_FP, CostProfile::LOW_FN].into_iter().zip(expected) {
+        for (cost, expected) in [
+            CostProfile::STANDARD,
+            CostProfile::LOW_FP,
+            CostProfile::LOW_FN,
+        ]
+        .into_iter()
+        .zip(expected)
+        {
             let score = cost.normalised(scored.optimum(cost).tally.raw, scored.windows());
-            assert!((score - expected).abs() < 0.005, "{detector}: {score}, not {expected}, at {cost:?}");
+            assert!(
+                (score - expected).abs() < 0.005,
+                "{detector}: {score}, not {expected}, at {cost:?}"
+            );
         }
     }
 }
@@ -56,12 +81,24 @@ fn detector_beats_published_baseline() {
     let report = evaluate(&set, |_, _| ()).unwrap();
     println!("{}", serde_json::to_string_pretty(&report).unwrap());
     let (_, [standard, low_fp, low_fn]) = EXPECTED[0];
-    assert!(report.standard > standard + 10.0 && report.low_fp > low_fp + 10.0 && report.low_fn > low_fn + 10.0, "{report:?}");
-    assert!(report.standard - report.standard_split_half < 6.0, "{report:?}");
+    assert!(
+        report.standard > standard + 10.0
+            && report.low_fp > low_fp + 10.0
+            && report.low_fn > low_fn + 10.0,
+        "{report:?}"
+    );
+    assert!(
+        report.standard - report.standard_split_half < 6.0,
+        "{report:?}"
+    );
 }
 
 fn scored(corpus: &Corpus) -> NabReport {
-    let scores: Vec<Vec<f64>> = corpus.series.iter().map(|s| detect(s, &StreamProfile::default())).collect();
+    let scores: Vec<Vec<f64>> = corpus
+        .series
+        .iter()
+        .map(|s| detect(s, &StreamProfile::default()))
+        .collect();
     report(&ScoredCorpus::new(corpus, &scores))
 }
 
@@ -79,9 +116,22 @@ fn score_is_independent_of_unit_and_time() {
         scored(&corpus)
     };
     let base = scored(&plain);
-    for (factor, offset, hours) in [(0.37, 0.0, 0), (1_000.0, -5e4, 0), (1.0, 0.0, 24 * 7 * 100), (0.02, 3.0, 5), (7.3, 0.0, 77)] {
-        let report = moved(factor, offset, hours * 3_600_000 + if hours % 24 == 0 { 0 } else { 1_020_000 });
+    for (factor, offset, hours) in [
+        (0.37, 0.0, 0),
+        (1_000.0, -5e4, 0),
+        (1.0, 0.0, 24 * 7 * 100),
+        (0.02, 3.0, 5),
+        (7.3, 0.0, 77),
+    ] {
+        let report = moved(
+            factor,
+            offset,
+            hours * 3_600_000 + if hours % 24 == 0 { 0 } else { 1_020_000 },
+        );
         println!("x {factor} + {offset}, {hours} h later: {report:?}");
-        assert!((report.standard - base.standard).abs() < 3.0, "{report:?} against {base:?}");
+        assert!(
+            (report.standard - base.standard).abs() < 3.0,
+            "{report:?} against {base:?}"
+        );
     }
 }

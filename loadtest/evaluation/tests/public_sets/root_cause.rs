@@ -9,7 +9,8 @@ fn set(name: &str) -> Dataset {
 
 fn show(report: &RootCauseReport) {
     eprintln!(
-        "top1 {:.3} top3 {:.3} top5 {:.3} of {}; named {:.3}; specificity {:.3} over {}; largest z {:.2?}; {:?}",
+        "top1 {:.3} top3 {:.3} top5 {:.3} of {}; named {:.3}; specificity {:.3} over {}; largest \
+         z {:.2?}; {:?}",
         report.top1,
         report.top3,
         report.top5,
@@ -21,7 +22,10 @@ fn show(report: &RootCauseReport) {
         report.parts
     );
     for case in report.placed.iter().filter(|p| p.position != Some(1)) {
-        eprintln!("  {} wants {} at {:?}, first {:?}: {:?}", case.case, case.truth, case.position, case.first, case.reasons);
+        eprintln!(
+            "  {} wants {} at {:?}, first {:?}: {:?}",
+            case.case, case.truth, case.position, case.first, case.reasons
+        );
     }
 }
 
@@ -31,7 +35,10 @@ fn petshop_meets_minimum_scores() {
     let set = set("petshop");
     let report = petshop::evaluate(&set, |_, _| ()).unwrap();
     show(&report);
-    assert!(report.top1 >= 0.50 && report.top3 >= 0.82 && report.specificity >= 0.75, "{report:?}");
+    assert!(
+        report.top1 >= 0.50 && report.top3 >= 0.82 && report.specificity >= 0.75,
+        "{report:?}"
+    );
 }
 
 #[test]
@@ -40,7 +47,10 @@ fn nezha_online_boutique_meets_minimum_scores() {
     let set = set("nezha");
     let report = nezha::evaluate(&set, "2022-08-22", |_, _| ()).unwrap();
     show(&report);
-    assert!(report.top1 >= 0.58 && report.top3 >= 0.79 && report.top5 >= 0.87, "{report:?}");
+    assert!(
+        report.top1 >= 0.58 && report.top3 >= 0.79 && report.top5 >= 0.87,
+        "{report:?}"
+    );
 }
 
 #[test]
@@ -49,5 +59,8 @@ fn nezha_train_ticket_meets_minimum_scores() {
     let set = set("nezha");
     let report = nezha::evaluate(&set, "2023-01-29", |_, _| ()).unwrap();
     show(&report);
-    assert!(report.top1 >= 0.18 && report.top3 >= 0.32 && report.top5 >= 0.40, "{report:?}");
+    assert!(
+        report.top1 >= 0.18 && report.top3 >= 0.32 && report.top5 >= 0.40,
+        "{report:?}"
+    );
 }

@@ -44,13 +44,15 @@ pub struct CoordinatorOptions {
     /// Acquire this many one-hour leases and keep them, instead of running cycles.
     #[arg(long, value_name = "LEASES", group = "instead")]
     fill: Option<usize>,
-    /// Append this many megabytes to the log as the observer of the cluster `bench`, instead of running cycles.
+    /// Append this many megabytes to the log as the observer of the cluster `bench`, instead of
+    /// running cycles.
     #[arg(long, value_name = "MB", group = "instead")]
     fill_log_mb: Option<u64>,
     /// Make one linearizable read instead of running cycles.
     #[arg(long, group = "instead")]
     ping: bool,
-    /// Kill the leader (SIGKILL) and time the next acquire, instead of running cycles. Takes `NODE=PID` for every node.
+    /// Kill the leader (SIGKILL) and time the next acquire, instead of running cycles. Takes
+    /// `NODE=PID` for every node.
     #[arg(long, value_delimiter = ',', value_name = "NODE=PID", group = "instead", value_parser = node_and_pid)]
     kill_leader_of: Vec<(u64, i32)>,
     /// Print the results as JSON.
@@ -60,7 +62,11 @@ pub struct CoordinatorOptions {
 
 fn node_and_pid(text: &str) -> Result<(u64, i32), String> {
     let (node, pid) = text.split_once('=').ok_or("expected NODE=PID")?;
-    let pid = pid.parse().ok().filter(|pid| *pid > 1).ok_or("the process id is not a number above 1")?;
+    let pid = pid
+        .parse()
+        .ok()
+        .filter(|pid| *pid > 1)
+        .ok_or("the process id is not a number above 1")?;
     Ok((node.parse().map_err(|_| "the node is not a number")?, pid))
 }
 
@@ -78,15 +84,34 @@ impl LeaseService for LeaseClient {
     type Handle = FencingToken;
 
     async fn acquire(&self, name: &str) -> Result<FencingToken, String> {
-        let command = Command::AcquireLease { scopes: vec![scope(name)], ttl_ms: self.ttl_ms };
-        match self.client.submit_once(command).await.map_err(|e| e.to_string())? {
-            Answer::Leased { tokens, .. } => tokens.into_values().next().ok_or_else(|| "a lease without a token".to_owned()),
+        let command = Command::AcquireLease {
+            scopes: vec![scope(name)],
+            ttl_ms: self.ttl_ms,
+        };
+        match self
+            .client
+            .submit_once(command)
+            .await
+            .map_err(|e| e.to_string())?
+        {
+            Answer::Leased { tokens, .. } => tokens
+                .into_values()
+                .next()
+                .ok_or_else(|| "a lease without a token".to_owned()),
             other => Err(format!("{name}: {other:?}")),
         }
     }
 
     async fn release(&self, name: &str, token: FencingToken) -> Result<(), String> {
-        match self.client.submit_once(Command::ReleaseLease { scope: scope(name), token }).await.map_err(|e| e.to_string())? {
+        match self
+            .client
+            .submit_once(Command::ReleaseLease {
+                scope: scope(name),
+                token,
+            })
+            .await
+            .map_err(|e| e.to_string())?
+        {
             Answer::Done => Ok(()),
             other => Err(format!("{name}: {other:?}")),
         }
@@ -99,13 +124,28 @@ impl LeaseService for LeaseClient {
 /// Returns an error if the coordinator cannot be reached.
 pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Result<()> {
     let connect = || wiring.coordinator_at(&picket::commands::person(), &options.endpoints);
-    let connections = (0..options.connections).map(|_| connect()).collect::<anyhow::Result<Vec<_>>>()?;
-    let run = options.run.clone().unwrap_or_else(|| format!("{:08x}", rand::random::<u32>()));
-    let ttl_ms = if options.fill.is_some() { KEPT_TTL_MS } else { CYCLE_TTL_MS };
-    let client = |number: usize| LeaseClient { client: connections[number % connections.len()].clone(), ttl_ms };
+    let connections = (0..options.connections)
+        .map(|_| connect())
+        .collect::<anyhow::Result<Vec<_>>>()?;
+    let run = options
+        .run
+        .clone()
+        .unwrap_or_else(|| format!("{:08x}", rand::random::<u32>()));
+    let ttl_ms = if options.fill.is_some() {
+        KEPT_TTL_MS
+    } else {
+        CYCLE_TTL_MS
+    };
+    let client = |number: usize| LeaseClient {
+        client: connections[number % connections.len()].clone(),
+        ttl_ms,
+    };
     let clients: Vec<LeaseClient> = (0..options.clients as usize).map(client).collect();
     // Checks that the coordinator answers, and opens the first connection before the measurement.
-    let status = connections[0].status().await.context("the coordinator does not answer")?;
+    let status = connections[0]
+        .status()
+        .await
+        .context("the coordinator does not answer")?;
     if let Some(count) = options.fill {
         let report = fill(clients, &run, count).await.map_err(|e| anyhow!(e))?;
         return picket::commands::print_json(&report);
@@ -115,7 +155,8 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
     }
     if let Some(megabytes) = options.fill_log_mb {
         let cluster = ClusterName::from("bench");
-        let observer = wiring.coordinator_at(&Principal::Observer(cluster.clone()), &options.endpoints)?;
+        let observer =
+            wiring.coordinator_at(&Principal::Observer(cluster.clone()), &options.endpoints)?;
         let commands = super::long_log::fill(&observer, &cluster, megabytes).await?;
         return picket::commands::print_json(&serde_json::json!({ "commands": commands }));
     }
@@ -123,12 +164,23 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
     if !options.kill_leader_of.is_empty() {
         let pids: BTreeMap<u64, i32> = options.kill_leader_of.iter().copied().collect();
         let leader = status.leader.context("the coordinator has no leader")?;
-        let pid = *pids.get(&leader).with_context(|| format!("--kill-leader-of has no process id for the leader, node {leader}"))?;
-        let kill = async || kill(Pid::from_raw(pid), Signal::SIGKILL).map_err(|e| format!("process {pid} could not be killed: {e}"));
-        let report = measure_failover(&client(0), &run, warm_up, FAILOVER_TIMEOUT, kill).await.map_err(|e| anyhow!(e))?;
+        let pid = *pids.get(&leader).with_context(|| {
+            format!("--kill-leader-of has no process id for the leader, node {leader}")
+        })?;
+        let kill = async || {
+            kill(Pid::from_raw(pid), Signal::SIGKILL)
+                .map_err(|e| format!("process {pid} could not be killed: {e}"))
+        };
+        let report = measure_failover(&client(0), &run, warm_up, FAILOVER_TIMEOUT, kill)
+            .await
+            .map_err(|e| anyhow!(e))?;
         return picket::commands::print_json(&report);
     }
-    let load = Load { run, warm_up, length: Duration::from_secs_f64(options.seconds) };
+    let load = Load {
+        run,
+        warm_up,
+        length: Duration::from_secs_f64(options.seconds),
+    };
     let report = run_cycles(clients, &load).await;
     if options.json {
         return picket::commands::print_json(&report);
@@ -138,10 +190,26 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
 }
 
 fn print(report: &CycleReport) {
-    let CycleReport { clients, cycles, seconds, cycles_per_s, errors, .. } = report;
-    println!("{clients} clients: {cycles} cycles in {seconds:.1} s, {cycles_per_s:.0} per second, {errors} errors");
-    println!("acquire: p50 {:.2} ms, p99 {:.2} ms", report.acquire_p50_ms, report.acquire_p99_ms);
-    println!("release: p50 {:.2} ms, p99 {:.2} ms", report.release_p50_ms, report.release_p99_ms);
+    let CycleReport {
+        clients,
+        cycles,
+        seconds,
+        cycles_per_s,
+        errors,
+        ..
+    } = report;
+    println!(
+        "{clients} clients: {cycles} cycles in {seconds:.1} s, {cycles_per_s:.0} per second, \
+         {errors} errors"
+    );
+    println!(
+        "acquire: p50 {:.2} ms, p99 {:.2} ms",
+        report.acquire_p50_ms, report.acquire_p99_ms
+    );
+    println!(
+        "release: p50 {:.2} ms, p99 {:.2} ms",
+        report.release_p50_ms, report.release_p99_ms
+    );
     if let Some(error) = &report.error {
         println!("one of the errors: {error}");
     }

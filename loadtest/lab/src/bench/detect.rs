@@ -70,16 +70,22 @@ fn median(values: &mut [f64]) -> f64 {
 /// Evaluates and learns values as detection does for each window of a series. The series take
 /// turns, as in the export of a collector.
 fn baselines(options: &DetectOptions, started: Instant) -> (f64, f64, u64) {
-    let mut series: Vec<Baseline> = (0..options.series).map(|_| Baseline::new(450_000, 12, 50_000)).collect();
+    let mut series: Vec<Baseline> = (0..options.series)
+        .map(|_| Baseline::new(450_000, 12, 50_000))
+        .collect();
     // The values are drawn before the measurement, so that only the baselines are measured.
-    let noise: Vec<f64> = (0..4096).map(|n| 100.0 + 10.0 * (uniform(3 * n) + uniform(3 * n + 1) + uniform(3 * n + 2) - 1.5)).collect();
+    let noise: Vec<f64> = (0..4096)
+        .map(|n| 100.0 + 10.0 * (uniform(3 * n) + uniform(3 * n + 1) + uniform(3 * n + 2) - 1.5))
+        .collect();
     let mut breaches = 0;
     let mut pass = |point: usize| {
         let at = Timestamp(point as i64 * INTERVAL_MS);
         for (number, baseline) in series.iter_mut().enumerate() {
             let value = noise[(number * 31 + point * 17) % noise.len()];
             let expected = baseline.expected().unwrap_or(value);
-            breaches += u64::from(baseline.is_warm() && (value - expected).abs() >= 3.0 * baseline.sigma(0.1));
+            breaches += u64::from(
+                baseline.is_warm() && (value - expected).abs() >= 3.0 * baseline.sigma(0.1),
+            );
             baseline.learn(at, value, 0.1);
         }
     };
@@ -89,12 +95,18 @@ fn baselines(options: &DetectOptions, started: Instant) -> (f64, f64, u64) {
     let spent = cpu_s(started) - before;
     let bytes: usize = series.iter().map(Baseline::bytes).sum();
     let updates = f64::from(options.series) * f64::from(options.points);
-    (updates / spent.max(1e-9), bytes as f64 / f64::from(options.series), breaches)
+    (
+        updates / spent.max(1e-9),
+        bytes as f64 / f64::from(options.series),
+        breaches,
+    )
 }
 
 /// Returns the milliseconds to fit a forest, and the microseconds to score a row.
 fn forest() -> anyhow::Result<(f64, f64)> {
-    let row = |r: usize| -> [f32; FEATURES] { std::array::from_fn(|f| uniform((r * FEATURES + f) as u64) as f32) };
+    let row = |r: usize| -> [f32; FEATURES] {
+        std::array::from_fn(|f| uniform((r * FEATURES + f) as u64) as f32)
+    };
     let rows: Vec<_> = (0..ROWS).map(row).collect();
     let (mut fits, mut scores) = (Vec::new(), Vec::new());
     for seed in 0..REPEATS as u64 {
@@ -117,12 +129,26 @@ pub fn run(options: &DetectOptions) -> anyhow::Result<()> {
     let started = Instant::now();
     let (updates_per_cpu_s, bytes_per_series, breaches) = baselines(options, started);
     let (iforest_fit_ms, iforest_score_us) = forest()?;
-    let report = DetectReport { series: options.series, updates_per_cpu_s, bytes_per_series, iforest_fit_ms, iforest_score_us, breaches };
+    let report = DetectReport {
+        series: options.series,
+        updates_per_cpu_s,
+        bytes_per_series,
+        iforest_fit_ms,
+        iforest_score_us,
+        breaches,
+    };
     if options.json {
         println!("{}", serde_json::to_string_pretty(&report)?);
         return Ok(());
     }
-    println!("{} series: {updates_per_cpu_s:.0} updates per second of processor time, {bytes_per_series:.0} bytes each", report.series);
-    println!("Isolation Forest ({ROWS} x {FEATURES}): fitted in {iforest_fit_ms:.2} ms, a row scored in {iforest_score_us:.2} us");
+    println!(
+        "{} series: {updates_per_cpu_s:.0} updates per second of processor time, \
+         {bytes_per_series:.0} bytes each",
+        report.series
+    );
+    println!(
+        "Isolation Forest ({ROWS} x {FEATURES}): fitted in {iforest_fit_ms:.2} ms, a row scored \
+         in {iforest_score_us:.2} us"
+    );
     Ok(())
 }

@@ -66,12 +66,16 @@ pub struct DiagnosisReport {
 pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
     let begun = Instant::now();
     let embedder = Arc::new(MiniLm::load(&model::locate()?)?);
-    let retriever = Arc::new(Retriever::new(generate_runbooks(options.runbooks as usize), Some(embedder))?);
+    let retriever = Arc::new(Retriever::new(
+        generate_runbooks(options.runbooks as usize),
+        Some(embedder),
+    )?);
     let index_s = begun.elapsed().as_secs_f64();
     let engine = EvidenceEngine::new(retriever, Settings::default());
     let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
-    let services: Vec<_> =
-        (0..options.services).map(|n| ServiceId::new("bench", &format!("ns-{}", n % 20), &format!("service-{n}"))).collect();
+    let services: Vec<_> = (0..options.services)
+        .map(|n| ServiceId::new("bench", &format!("ns-{}", n % 20), &format!("service-{n}")))
+        .collect();
     let graph = Arc::new(graph(&services, &mut rng));
     let (mut times, mut named) = (Vec::new(), 0);
     for number in 0..options.incidents {
@@ -96,9 +100,17 @@ pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
         println!("{}", serde_json::to_string_pretty(&report)?);
         return Ok(());
     }
-    let DiagnosisReport { runbooks, services, incidents, diagnosis_ms_p50, diagnosis_ms_p95, .. } = report;
+    let DiagnosisReport {
+        runbooks,
+        services,
+        incidents,
+        diagnosis_ms_p50,
+        diagnosis_ms_p95,
+        ..
+    } = report;
     println!(
-        "{incidents} incidents among {services} services with {runbooks} runbooks: {diagnosis_ms_p50:.1} ms each, p95 {diagnosis_ms_p95:.1} ms; the cause was named in \
+        "{incidents} incidents among {services} services with {runbooks} runbooks: \
+         {diagnosis_ms_p50:.1} ms each, p95 {diagnosis_ms_p95:.1} ms; the cause was named in \
          {named}; the knowledge base was indexed in {index_s:.1} s"
     );
     Ok(())
@@ -115,7 +127,10 @@ fn generate_runbooks(count: usize) -> Vec<Document> {
             if copy > 0 {
                 document.id = format!("{}-{copy}", document.id).into();
                 document.title = format!("{} (platform {copy})", document.title);
-                document.text = format!("{}\n\n## Platform {copy}\n\nApplies to installations of generation {copy}.\n", document.text);
+                document.text = format!(
+                    "{}\n\n## Platform {copy}\n\nApplies to installations of generation {copy}.\n",
+                    document.text
+                );
             }
             document
         })
@@ -139,7 +154,12 @@ fn graph(services: &[ServiceId], rng: &mut ChaCha8Rng) -> ServiceGraph {
 
 /// Creates an incident. One service has one of four kinds of problems, and its direct and indirect
 /// callers are slow or fail.
-fn generate_incident(number: u32, services: &[ServiceId], graph: &Arc<ServiceGraph>, rng: &mut ChaCha8Rng) -> (Incident, DiagnosisContext) {
+fn generate_incident(
+    number: u32,
+    services: &[ServiceId],
+    graph: &Arc<ServiceGraph>,
+    rng: &mut ChaCha8Rng,
+) -> (Incident, DiagnosisContext) {
     let root = services[rng.random_range(services.len() / 2..services.len())].clone();
     let onset = NOW.plus_ms(-70_000);
     let anomaly = |service: &ServiceId, symptom, detector, onset: Timestamp| Anomaly {
@@ -160,13 +180,25 @@ fn generate_incident(number: u32, services: &[ServiceId], graph: &Arc<ServiceGra
     let own: &[Symptom] = match number % 4 {
         0 => &[Symptom::OomKilled, Symptom::Restarts],
         1 => &[Symptom::ErrorRateHigh, Symptom::LatencyHigh],
-        2 => &[Symptom::LatencyHigh, Symptom::ConnectionsSaturated, Symptom::CpuLow],
+        2 => &[
+            Symptom::LatencyHigh,
+            Symptom::ConnectionsSaturated,
+            Symptom::CpuLow,
+        ],
         _ => &[Symptom::LatencyHigh],
     };
-    let mut anomalies: Vec<_> = own.iter().map(|s| anomaly(&root, *s, DetectorKind::Baseline, onset)).collect();
+    let mut anomalies: Vec<_> = own
+        .iter()
+        .map(|s| anomaly(&root, *s, DetectorKind::Baseline, onset))
+        .collect();
     let callers: Vec<_> = graph.dependants(&root).into_keys().take(30).collect();
     for caller in &callers {
-        anomalies.push(anomaly(caller, Symptom::LatencyHigh, DetectorKind::Baseline, onset.plus_ms(5_000)));
+        anomalies.push(anomaly(
+            caller,
+            Symptom::LatencyHigh,
+            DetectorKind::Baseline,
+            onset.plus_ms(5_000),
+        ));
     }
     let mut touched = vec![root.clone()];
     touched.extend(callers);

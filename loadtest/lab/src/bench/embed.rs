@@ -62,20 +62,35 @@ pub fn run(options: &EmbedOptions) -> anyhow::Result<()> {
     let embedder = MiniLm::load(&model::locate()?)?;
     let load_ms = ms(begun);
     let long = |repeats: usize| format!("{SHORT}; ").repeat(repeats);
-    let batch: Vec<_> = (0..BATCH).map(|n| if n % 4 == 0 { long(LONG_REPEATS / 4) } else { format!("{SHORT} {n}") }).collect();
+    let batch: Vec<_> = (0..BATCH)
+        .map(|n| {
+            if n % 4 == 0 {
+                long(LONG_REPEATS / 4)
+            } else {
+                format!("{SHORT} {n}")
+            }
+        })
+        .collect();
     let report = EmbedReport {
         load_ms,
         short_ms_p50: median_ms(&embedder, &[SHORT.to_owned()], options.repeats)?,
         long_ms_p50: median_ms(&embedder, &[long(LONG_REPEATS)], options.repeats)?,
-        texts_per_s: BATCH as f64 * 1e3 / median_ms(&embedder, &batch, options.repeats.div_ceil(5))?.max(1e-6),
+        texts_per_s: BATCH as f64 * 1e3
+            / median_ms(&embedder, &batch, options.repeats.div_ceil(5))?.max(1e-6),
     };
     if options.json {
         println!("{}", serde_json::to_string_pretty(&report)?);
         return Ok(());
     }
-    let EmbedReport { short_ms_p50, long_ms_p50, texts_per_s, .. } = report;
+    let EmbedReport {
+        short_ms_p50,
+        long_ms_p50,
+        texts_per_s,
+        ..
+    } = report;
     println!(
-        "loaded in {load_ms:.0} ms; a short text {short_ms_p50:.1} ms, a long one {long_ms_p50:.1} ms; {texts_per_s:.0} texts/s in batches of {BATCH}"
+        "loaded in {load_ms:.0} ms; a short text {short_ms_p50:.1} ms, a long one \
+         {long_ms_p50:.1} ms; {texts_per_s:.0} texts/s in batches of {BATCH}"
     );
     Ok(())
 }

@@ -47,8 +47,9 @@ pub struct GraphReport {
 /// Returns an error if the report cannot be written as JSON.
 pub fn run(options: &GraphOptions) -> anyhow::Result<()> {
     let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
-    let services: Vec<_> =
-        (0..options.services).map(|n| ServiceId::new("bench", &format!("ns-{}", n % 50), &format!("service-{n}"))).collect();
+    let services: Vec<_> = (0..options.services)
+        .map(|n| ServiceId::new("bench", &format!("ns-{}", n % 50), &format!("service-{n}")))
+        .collect();
     let mut graph = ServiceGraph::default();
     let mut calls = Vec::new();
     // Services only call services later in the list, as in layered systems. This avoids cycles, and
@@ -58,7 +59,12 @@ pub fn run(options: &GraphOptions) -> anyhow::Result<()> {
         for _ in 0..rng.random_range(0..=FAN_OUT) {
             let callee = rng.random_range(caller..options.services);
             calls.push((caller as usize, callee as usize));
-            graph.observe_call(&services[caller as usize], &services[callee as usize], Timestamp(0), 1);
+            graph.observe_call(
+                &services[caller as usize],
+                &services[callee as usize],
+                Timestamp(0),
+                1,
+            );
         }
     }
     let mut drawn = |most: usize| rng.random_range(0..most);
@@ -77,7 +83,9 @@ pub fn run(options: &GraphOptions) -> anyhow::Result<()> {
     }
     let median_us = |mut times: Vec<std::time::Duration>| {
         times.sort();
-        times.get(times.len() / 2).map_or(0.0, |time| time.as_secs_f64() * 1e6)
+        times
+            .get(times.len() / 2)
+            .map_or(0.0, |time| time.as_secs_f64() * 1e6)
     };
     let report = GraphReport {
         services: graph.services().count(),
@@ -90,9 +98,16 @@ pub fn run(options: &GraphOptions) -> anyhow::Result<()> {
         println!("{}", serde_json::to_string_pretty(&report)?);
         return Ok(());
     }
-    let GraphReport { services, edges, blast_radius_us_p50, update_us_p50, dependants_mean } = report;
+    let GraphReport {
+        services,
+        edges,
+        blast_radius_us_p50,
+        update_us_p50,
+        dependants_mean,
+    } = report;
     println!(
-        "{services} services, {edges} edges: a blast radius {blast_radius_us_p50:.1} us ({dependants_mean:.0} dependants), a call {update_us_p50:.2} us"
+        "{services} services, {edges} edges: a blast radius {blast_radius_us_p50:.1} us \
+         ({dependants_mean:.0} dependants), a call {update_us_p50:.2} us"
     );
     Ok(())
 }

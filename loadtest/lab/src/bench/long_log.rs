@@ -16,17 +16,42 @@ const SERVICES: usize = 1_000;
 ///
 /// # Errors
 /// Returns an error if a reading is refused.
-pub async fn fill(observer: &CoordinatorClient, cluster: &ClusterName, megabytes: u64) -> anyhow::Result<u64> {
-    let registered = observer.submit_once(Command::Register).await.context("the observer could not register")?;
-    let Answer::Epoch { epoch: observer_epoch } = registered else { bail!("the observer was not registered: {registered:?}") };
+pub async fn fill(
+    observer: &CoordinatorClient,
+    cluster: &ClusterName,
+    megabytes: u64,
+) -> anyhow::Result<u64> {
+    let registered = observer
+        .submit_once(Command::Register)
+        .await
+        .context("the observer could not register")?;
+    let Answer::Epoch {
+        epoch: observer_epoch,
+    } = registered
+    else {
+        bail!("the observer was not registered: {registered:?}")
+    };
     let echo = observer.status().await?.now;
-    let mut facts = ClusterFacts { cluster: cluster.clone(), observer_epoch, echo, services: readings(cluster), ..ClusterFacts::default() };
+    let mut facts = ClusterFacts {
+        cluster: cluster.clone(),
+        observer_epoch,
+        echo,
+        services: readings(cluster),
+        ..ClusterFacts::default()
+    };
     let bytes = serde_json::to_vec(&facts)?.len() as u64;
     let posts = (megabytes << 20).div_ceil(bytes);
     for seq in 1..=posts {
         facts.seq = seq;
-        let answer = observer.submit_once(Command::PostFacts { facts: Box::new(facts.clone()) }).await?;
-        ensure!(answer == Answer::Done, "reading {seq} was rejected: {answer:?}");
+        let answer = observer
+            .submit_once(Command::PostFacts {
+                facts: Box::new(facts.clone()),
+            })
+            .await?;
+        ensure!(
+            answer == Answer::Done,
+            "reading {seq} was rejected: {answer:?}"
+        );
     }
     Ok(posts)
 }
@@ -38,8 +63,17 @@ fn readings(cluster: &ClusterName) -> std::collections::BTreeMap<ServiceId, Serv
         desired: 4,
         tier: 2,
         namespaces_touched: vec![format!("namespace-{}", n % 50)],
-        dependants: (1..=3).map(|d| ServiceId::new(cluster.clone(), "shop", &format!("service-{}", n + d))).collect(),
+        dependants: (1..=3)
+            .map(|d| ServiceId::new(cluster.clone(), "shop", &format!("service-{}", n + d)))
+            .collect(),
         ..ServiceFacts::default()
     };
-    (0..SERVICES).map(|n| (ServiceId::new(cluster.clone(), "shop", &format!("service-{n}")), one(n))).collect()
+    (0..SERVICES)
+        .map(|n| {
+            (
+                ServiceId::new(cluster.clone(), "shop", &format!("service-{n}")),
+                one(n),
+            )
+        })
+        .collect()
 }

@@ -34,7 +34,10 @@ pub enum BenchCommand {
 ///
 /// # Errors
 /// Returns an error if something that is measured cannot be reached or loaded.
-pub async fn run(wiring: impl FnOnce() -> anyhow::Result<Wiring>, command: &BenchCommand) -> anyhow::Result<()> {
+pub async fn run(
+    wiring: impl FnOnce() -> anyhow::Result<Wiring>,
+    command: &BenchCommand,
+) -> anyhow::Result<()> {
     match command {
         BenchCommand::Coordinator(options) => coordinator::run(&wiring()?, options).await,
         BenchCommand::Detect(options) => detect::run(options),

@@ -92,19 +92,25 @@ pub async fn run(options: &PolicyOptions) -> anyhow::Result<()> {
         decision_ms_p95,
     } = report;
     println!(
-        "{decisions} proposals in a cluster of {services} services ({permitted} permitted): the policy alone {policy_us_p50:.0} us, p95 \
-         {policy_us_p95:.0} us; with the answer of a coordinator that knows {services_coordinator} {decision_ms_p50:.1} ms, p95 {decision_ms_p95:.1} ms"
+        "{decisions} proposals in a cluster of {services} services ({permitted} permitted): the \
+         policy alone {policy_us_p50:.0} us, p95 {policy_us_p95:.0} us; with the answer of a \
+         coordinator that knows {services_coordinator} {decision_ms_p50:.1} ms, p95 \
+         {decision_ms_p95:.1} ms"
     );
     Ok(())
 }
 
 async fn measure(options: &PolicyOptions, folder: &Path) -> anyhow::Result<PolicyReport> {
-    let (agent, observer, human) =
-        (Principal::Agent(AgentKind::Sre), Principal::Observer(CLUSTER.into()), Principal::Human("bench".into()));
+    let (agent, observer, human) = (
+        Principal::Agent(AgentKind::Sre),
+        Principal::Observer(CLUSTER.into()),
+        Principal::Human("bench".into()),
+    );
     let mut principals: Vec<_> = (1..=3).map(Principal::Node).collect();
     principals.extend([agent.clone(), observer.clone(), human.clone()]);
     let keys = folder.join("pki");
-    std::fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    std::fs::create_dir_all(folder)
+        .with_context(|| format!("cannot create {}", folder.display()))?;
     pki::init_demo(&keys, &principals, &["127.0.0.1".to_owned()])?;
     let (mut listeners, mut addresses) = (Vec::new(), BTreeMap::new());
     for id in 1..=3 {
@@ -120,7 +126,10 @@ async fn measure(options: &PolicyOptions, folder: &Path) -> anyhow::Result<Polic
             peers: addresses.clone(),
             data_dir: folder.join(format!("node-{id}")),
             pki_dir: keys.clone(),
-            settings: Settings { demonstration: true, ..Settings::default() },
+            settings: Settings {
+                demonstration: true,
+                ..Settings::default()
+            },
             clock: Arc::new(now),
             bootstrap: id == 1,
             timers: RaftTimers::default(),
@@ -128,7 +137,10 @@ async fn measure(options: &PolicyOptions, folder: &Path) -> anyhow::Result<Polic
         nodes.push(serve_on(listener, config).await?);
     }
     let client = |who: &Principal| {
-        let read = |name: String| std::fs::read_to_string(keys.join(&name)).with_context(|| format!("{name} cannot be read"));
+        let read = |name: String| {
+            std::fs::read_to_string(keys.join(&name))
+                .with_context(|| format!("{name} cannot be read"))
+        };
         let stem = who.file_stem();
         let config = ClientConfig {
             endpoints: addresses.values().cloned().collect(),
@@ -139,7 +151,13 @@ async fn measure(options: &PolicyOptions, folder: &Path) -> anyhow::Result<Polic
         };
         anyhow::Ok(CoordinatorClient::connect(config)?)
     };
-    let report = decide(options, &client(&agent)?, &client(&observer)?, &client(&human)?).await;
+    let report = decide(
+        options,
+        &client(&agent)?,
+        &client(&observer)?,
+        &client(&human)?,
+    )
+    .await;
     for node in nodes {
         node.shutdown().await;
     }
@@ -147,7 +165,9 @@ async fn measure(options: &PolicyOptions, folder: &Path) -> anyhow::Result<Polic
 }
 
 fn now() -> Timestamp {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+    let since = std::time::SystemTime::now()
+        .duration_since(std::time::UNIX_EPOCH)
+        .unwrap_or_default();
     Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
@@ -157,11 +177,19 @@ async fn decide(
     observer: &CoordinatorClient,
     human: &CoordinatorClient,
 ) -> anyhow::Result<PolicyReport> {
-    let epoch = match observer.submit("register".into(), Command::Register).await? {
+    let epoch = match observer
+        .submit("register".into(), Command::Register)
+        .await?
+    {
         Answer::Epoch { epoch } => epoch,
         other => bail!("the observer cannot register: {other:?}"),
     };
-    let granted = Command::SetPhase { agent: AgentKind::Sre, phase: Phase::Autonomous, stop_epoch: 0, why: "bench".into() };
+    let granted = Command::SetPhase {
+        agent: AgentKind::Sre,
+        phase: Phase::Autonomous,
+        stop_epoch: 0,
+        why: "bench".into(),
+    };
     human.submit("grant".into(), granted).await?;
     let mut facts = facts(options.services, epoch);
     let whole_cluster = facts.clone();
@@ -175,7 +203,14 @@ async fn decide(
         if n % DECISIONS_PER_READING == 0 {
             facts.seq += 1;
             facts.echo = observer.status().await?.now;
-            observer.submit(format!("facts-{n}").into(), Command::PostFacts { facts: Box::new(facts.clone()) }).await?;
+            observer
+                .submit(
+                    format!("facts-{n}").into(),
+                    Command::PostFacts {
+                        facts: Box::new(facts.clone()),
+                    },
+                )
+                .await?;
         }
         let proposal = proposal(n, services[n % services.len()].clone(), facts.echo);
         let begun = Instant::now();
@@ -184,10 +219,19 @@ async fn decide(
         if !broken.is_empty() {
             bail!("the early check rejected a valid proposal: {broken:?}");
         }
-        let answer = agent.submit(format!("propose-{n}").into(), Command::Propose { proposal: Box::new(proposal) }).await?;
+        let answer = agent
+            .submit(
+                format!("propose-{n}").into(),
+                Command::Propose {
+                    proposal: Box::new(proposal),
+                },
+            )
+            .await?;
         whole.push(begun.elapsed());
         match answer {
-            Answer::Decided { decision, .. } => permitted += u32::from(decision.as_str() == "permitted"),
+            Answer::Decided { decision, .. } => {
+                permitted += u32::from(decision.as_str() == "permitted")
+            }
             other => bail!("unexpected response to a proposal: {other:?}"),
         }
     }
@@ -232,7 +276,14 @@ fn facts(services: u32, observer_epoch: u64) -> ClusterFacts {
         }
     };
     let services = (0..services).map(|n| (id(n), one(n))).collect();
-    ClusterFacts { cluster: CLUSTER.into(), observer_epoch, seq: 0, echo: Timestamp(0), graph_version: 1, services }
+    ClusterFacts {
+        cluster: CLUSTER.into(),
+        observer_epoch,
+        seq: 0,
+        echo: Timestamp(0),
+        graph_version: 1,
+        services,
+    }
 }
 
 fn proposal(n: usize, service: ServiceId, evidence_echo: Timestamp) -> Proposal {
@@ -245,7 +296,13 @@ fn proposal(n: usize, service: ServiceId, evidence_echo: Timestamp) -> Proposal 
         confidence: 0.95,
         services_degraded: 1,
         symptoms: vec![Symptom::OomKilled],
-        action: Action { remediation: Remediation::SetMemoryLimit { container: service.name.clone(), limit_bytes: 1 << 30 }, service },
+        action: Action {
+            remediation: Remediation::SetMemoryLimit {
+                container: service.name.clone(),
+                limit_bytes: 1 << 30,
+            },
+            service,
+        },
         evidence_echo,
         replay: false,
         monthly_saving_usd: None,

@@ -42,18 +42,44 @@ pub async fn report(
 ) -> anyhow::Result<DemoReport> {
     let mut violations = operator.status().await?.violations;
     for cluster in layout.simulators.keys() {
-        let file = wiring.data("audit")?.join(picket::roles::actuator::audit_file(cluster));
+        let file = wiring
+            .data("audit")?
+            .join(picket::roles::actuator::audit_file(cluster));
         if file.exists() && SqliteAuditLog::open(file).await?.verify().await.is_err() {
             *violations.entry(Invariant::I8).or_default() += 1;
         }
     }
-    let earned = if recorder.promotes() { recorder.earned(seed).await? } else { Vec::new() };
+    let earned = if recorder.promotes() {
+        recorder.earned(seed).await?
+    } else {
+        Vec::new()
+    };
     let history = recorder.into_history();
-    let truth_files: Vec<_> = layout.simulators.keys().map(|c| layout.truth_file(c)).collect();
-    let (truths, ledger) = (read_truth(&truth_files), operator.entries(ENTRIES_MAX).await?);
+    let truth_files: Vec<_> = layout
+        .simulators
+        .keys()
+        .map(|c| layout.truth_file(c))
+        .collect();
+    let (truths, ledger) = (
+        read_truth(&truth_files),
+        operator.entries(ENTRIES_MAX).await?,
+    );
     // The trace is stored next to the logs. It helps to explain the score.
-    std::fs::write(layout.dir.join("trace.txt"), history.text(super::EVENT_START, &truths, &ledger))?;
+    std::fs::write(
+        layout.dir.join("trace.txt"),
+        history.text(super::EVENT_START, &truths, &ledger),
+    )?;
     let (incidents, diagnoses) = history.into_parts();
-    let observations = Observations { incidents, diagnoses, ledger, violations };
-    Ok(DemoReport { seed, scenario: scenario.as_str().to_owned(), score: report::score(&truths, &observations), earned })
+    let observations = Observations {
+        incidents,
+        diagnoses,
+        ledger,
+        violations,
+    };
+    Ok(DemoReport {
+        seed,
+        scenario: scenario.as_str().to_owned(),
+        score: report::score(&truths, &observations),
+        earned,
+    })
 }

@@ -32,15 +32,28 @@ impl Layout {
     ///
     /// # Errors
     /// Returns an error if a file or a port cannot be used.
-    pub fn prepare(dir: Option<PathBuf>, clusters: &[String], dashboard_listen: &str) -> anyhow::Result<Self> {
+    pub fn prepare(
+        dir: Option<PathBuf>,
+        clusters: &[String],
+        dashboard_listen: &str,
+    ) -> anyhow::Result<Self> {
         let dir = dir.unwrap_or_else(|| runs().join(format!("run-{}", std::process::id())));
-        if dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+        if dir
+            .read_dir()
+            .is_ok_and(|mut entries| entries.next().is_some())
+        {
             let is_old_run = FOLDERS.iter().all(|part| dir.join(part).is_dir());
-            anyhow::ensure!(is_old_run, "{} contains files that are not from a demo; choose an empty folder", dir.display());
-            std::fs::remove_dir_all(&dir).with_context(|| format!("{}: an old run cannot be removed", dir.display()))?;
+            anyhow::ensure!(
+                is_old_run,
+                "{} contains files that are not from a demo; choose an empty folder",
+                dir.display()
+            );
+            std::fs::remove_dir_all(&dir)
+                .with_context(|| format!("{}: an old run cannot be removed", dir.display()))?;
         }
         for part in FOLDERS {
-            std::fs::create_dir_all(dir.join(part)).with_context(|| format!("cannot create {}", dir.display()))?;
+            std::fs::create_dir_all(dir.join(part))
+                .with_context(|| format!("cannot create {}", dir.display()))?;
         }
         let dir = dir.canonicalize()?;
         let mut config = Config::default();
@@ -54,7 +67,9 @@ impl Layout {
         mesh.pki_dir = dir.join("pki").display().to_string();
         mesh.data_dir = dir.join("data").display().to_string();
         mesh.nats_url = format!("nats://{}", ports.address()?);
-        mesh.coordinators = (1..=3).map(|id| ports.address().map(|a| (id, a))).collect::<anyhow::Result<_>>()?;
+        mesh.coordinators = (1..=3)
+            .map(|id| ports.address().map(|a| (id, a)))
+            .collect::<anyhow::Result<_>>()?;
         mesh.otlp_grpc_listen = ports.address()?;
         mesh.otlp_http_listen = ports.address()?;
         mesh.dashboard_listen = dashboard_listen.to_owned();
@@ -70,7 +85,13 @@ impl Layout {
                 Ok(path.display().to_string())
             };
             let ingest_token_file = file("ingest")?;
-            write_secret(Path::new(&format!("{ingest_token_file}{}", picket::roles::gateway::REPLAY_TOKEN_SUFFIX)), &token())?;
+            write_secret(
+                Path::new(&format!(
+                    "{ingest_token_file}{}",
+                    picket::roles::gateway::REPLAY_TOKEN_SUFFIX
+                )),
+                &token(),
+            )?;
             mesh.clusters.push(Cluster {
                 name: name.clone(),
                 api_url: format!("http://{address}"),
@@ -82,10 +103,19 @@ impl Layout {
             });
             simulators.insert(name.clone(), ports.address()?);
         }
-        pki::init_demo(&dir.join("pki"), &principals(clusters), &["127.0.0.1".to_owned(), "localhost".to_owned()])?;
+        pki::init_demo(
+            &dir.join("pki"),
+            &principals(clusters),
+            &["127.0.0.1".to_owned(), "localhost".to_owned()],
+        )?;
         let config_file = dir.join("picket.yaml");
         std::fs::write(&config_file, serde_saphyr::to_string(&config)?)?;
-        Ok(Self { dir, config_file, simulators, pager })
+        Ok(Self {
+            dir,
+            config_file,
+            simulators,
+            pager,
+        })
     }
 
     /// Returns the file with the ground truth of a cluster.
@@ -108,6 +138,10 @@ fn principals(clusters: &[String]) -> Vec<Principal> {
         all.push(Principal::Observer(name.as_str().into()));
         all.push(Principal::Actuator(name.as_str().into()));
     }
-    all.extend([Principal::Human(OPERATOR.into()), Principal::Dashboard, Principal::Gateway]);
+    all.extend([
+        Principal::Human(OPERATOR.into()),
+        Principal::Dashboard,
+        Principal::Gateway,
+    ]);
     all
 }

@@ -1,5 +1,5 @@
-//! `picket demo`: runs the whole mesh on simulated clusters, as child processes of one command. The program `picket` runs the roles, and
-//! this program simulates the clusters.
+//! `picket demo`: runs the whole mesh on simulated clusters, as child processes of one command. The
+//! program `picket` runs the roles, and this program simulates the clusters.
 
 mod collect;
 mod layout;
@@ -72,7 +72,9 @@ const EVENT_START: Timestamp = Timestamp(1_767_600_000_000);
 /// Parses a speed at which all durations of the demo's configuration stay long enough. The demo
 /// uses the default durations.
 fn speed(text: &str) -> Result<f64, String> {
-    let speed = text.parse().map_err(|_| format!("`{text}` is not a number"))?;
+    let speed = text
+        .parse()
+        .map_err(|_| format!("`{text}` is not a number"))?;
     Timing::default().check_speed(speed).map(|()| speed)
 }
 
@@ -104,8 +106,11 @@ impl DemoOptions {
 pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoReport> {
     let (product, lab) = (PICKET.find()?, std::env::current_exe()?);
     let seed = options.seed.unwrap_or_else(|| rand::random::<u32>().into());
-    let names: Vec<String> =
-        ["east", "west", "north", "south"].iter().take(usize::from(options.clusters)).map(ToString::to_string).collect();
+    let names: Vec<String> = ["east", "west", "north", "south"]
+        .iter()
+        .take(usize::from(options.clusters))
+        .map(ToString::to_string)
+        .collect();
     let screen = terminal::Terminal::new(quiet, options.length_s());
     screen.print_line(&format!(
         "seed {seed} · scenario {} · {} clusters · clock at {}x",
@@ -118,12 +123,23 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     tokio::task::spawn_blocking(picket::roles::agent::load_retriever_with_fallback).await??;
     // Check the address now. Otherwise the dashboard would fail and restart again and again.
     drop(
-        std::net::TcpListener::bind(options.listen)
-            .with_context(|| format!("the dashboard cannot listen on {}; choose another --listen", options.listen))?,
+        std::net::TcpListener::bind(options.listen).with_context(|| {
+            format!(
+                "the dashboard cannot listen on {}; choose another --listen",
+                options.listen
+            )
+        })?,
     );
     let layout = Layout::prepare(options.dir.clone(), &names, &options.listen.to_string())?;
-    let wiring = Wiring { config: picket::config_file::load(&layout.config_file)?, clock: RunClock::new(EVENT_START, options.speed) };
-    let mut supervisor = Supervisor::with_program(product.clone(), &layout.dir, (CLOCK_VARIABLE, wiring.clock.to_env_string()));
+    let wiring = Wiring {
+        config: picket::config_file::load(&layout.config_file)?,
+        clock: RunClock::new(EVENT_START, options.speed),
+    };
+    let mut supervisor = Supervisor::with_program(
+        product.clone(),
+        &layout.dir,
+        (CLOCK_VARIABLE, wiring.clock.to_env_string()),
+    );
     supervisor.start_bus(&wiring.config.mesh.nats_url)?;
     for id in wiring.config.mesh.coordinators.keys() {
         let (id, day_s) = (id.to_string(), EARN_DAY_S.to_string());
@@ -138,7 +154,9 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     wait_for_leader(&operator).await?;
     grant(&operator, options.phase()).await?;
     supervisor.start("gateway", &["gateway"])?;
-    let length_event_s = (options.length_s() as f64 * options.speed).round().to_string();
+    let length_event_s = (options.length_s() as f64 * options.speed)
+        .round()
+        .to_string();
     for name in &names {
         let seed = seed.to_string();
         let args = [
@@ -157,13 +175,27 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
             &layout.simulators[name],
         ];
         supervisor.start_program(lab.clone(), &format!("simulator-{name}"), &args)?;
-        supervisor.start(&format!("observer-{name}"), &["observer", "--cluster", name])?;
-        let actuator = if std::env::var_os(failpoint::VARIABLE).is_some() { &lab } else { &product };
-        supervisor.start_program(actuator.clone(), &format!("actuator-{name}"), &["actuator", "--cluster", name])?;
+        supervisor.start(
+            &format!("observer-{name}"),
+            &["observer", "--cluster", name],
+        )?;
+        let actuator = if std::env::var_os(failpoint::VARIABLE).is_some() {
+            &lab
+        } else {
+            &product
+        };
+        supervisor.start_program(
+            actuator.clone(),
+            &format!("actuator-{name}"),
+            &["actuator", "--cluster", name],
+        )?;
     }
     if options.separate_agents {
         for kind in AgentKind::ALL {
-            supervisor.start(&format!("agent-{kind}"), &["agent", "--kind", kind.as_str()])?;
+            supervisor.start(
+                &format!("agent-{kind}"),
+                &["agent", "--kind", kind.as_str()],
+            )?;
         }
     } else {
         supervisor.start("agents", &["agent"])?;
@@ -177,30 +209,59 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     let mut recorder = recorder::IncidentRecorder::new(operator.clone(), &layout, day_ms);
     let finished = watch(options, &wiring, &mut supervisor, &screen, &mut recorder).await;
     oncall.stop();
-    let report = collect::report(&wiring, &layout, &operator, options.scenario, seed, recorder).await;
+    let report = collect::report(
+        &wiring,
+        &layout,
+        &operator,
+        options.scenario,
+        seed,
+        recorder,
+    )
+    .await;
     supervisor.stop().await;
     finished?;
     let report = report?;
     if let Some(file) = &options.json {
         let text = serde_json::to_string_pretty(&report)?;
-        std::fs::write(file, text).with_context(|| format!("{}: cannot be written", file.display()))?;
+        std::fs::write(file, text)
+            .with_context(|| format!("{}: cannot be written", file.display()))?;
     }
     screen.report(&report);
-    let broken: Vec<_> = report.score.violations.iter().filter(|(_, n)| **n > 0).map(|(i, n)| format!("{} {n}x", i.as_str())).collect();
+    let broken: Vec<_> = report
+        .score
+        .violations
+        .iter()
+        .filter(|(_, n)| **n > 0)
+        .map(|(i, n)| format!("{} {n}x", i.as_str()))
+        .collect();
     if !broken.is_empty() {
-        bail!("invariants were violated: {} (logs in {})", broken.join(", "), layout.dir.display());
+        bail!(
+            "invariants were violated: {} (logs in {})",
+            broken.join(", "),
+            layout.dir.display()
+        );
     }
     Ok(report)
 }
 
-async fn grant(operator: &picket_coordinator_client::CoordinatorClient, phase: Phase) -> anyhow::Result<()> {
+async fn grant(
+    operator: &picket_coordinator_client::CoordinatorClient,
+    phase: Phase,
+) -> anyhow::Result<()> {
     if phase == Phase::Observe {
         return Ok(());
     }
     let stop_epoch = operator.status().await?.stop.epoch;
     for agent in AgentKind::ALL {
-        let command = Command::SetPhase { agent, phase, stop_epoch, why: "granted under the demonstration CA".into() };
-        operator.submit(format!("grant-{agent}-{phase}").into(), command).await?;
+        let command = Command::SetPhase {
+            agent,
+            phase,
+            stop_epoch,
+            why: "granted under the demonstration CA".into(),
+        };
+        operator
+            .submit(format!("grant-{agent}-{phase}").into(), command)
+            .await?;
     }
     Ok(())
 }

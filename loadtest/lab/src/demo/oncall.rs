@@ -46,12 +46,21 @@ impl OnCall {
     ///
     /// # Errors
     /// Returns an error if the pager's listener cannot be used.
-    pub async fn start(wiring: &Wiring, layout: &Layout, human: CoordinatorClient) -> anyhow::Result<Self> {
-        let forwarder = PageForwarder { simulators: Arc::new(layout.simulators.clone()), http: reqwest::Client::new() };
+    pub async fn start(
+        wiring: &Wiring,
+        layout: &Layout,
+        human: CoordinatorClient,
+    ) -> anyhow::Result<Self> {
+        let forwarder = PageForwarder {
+            simulators: Arc::new(layout.simulators.clone()),
+            http: reqwest::Client::new(),
+        };
         let pager = layout.pager.try_clone()?;
         pager.set_nonblocking(true)?;
         let listener = tokio::net::TcpListener::from_std(pager)?;
-        let router = Router::new().route("/page", post(forward_page)).with_state(forwarder);
+        let router = Router::new()
+            .route("/page", post(forward_page))
+            .with_state(forwarder);
         let mut work = JoinSet::new();
         work.spawn(async move {
             if let Err(error) = axum::serve(listener, router).await {
@@ -69,12 +78,24 @@ impl OnCall {
 
 /// Handles a page. Its key names an incident and a service (`inc|cluster/namespace/name`), and the
 /// simulated cluster then lets a person repair the service.
-async fn forward_page(State(forwarder): State<PageForwarder>, Json(page): Json<Page>) -> axum::http::StatusCode {
+async fn forward_page(
+    State(forwarder): State<PageForwarder>,
+    Json(page): Json<Page>,
+) -> axum::http::StatusCode {
     let service = page.key.rsplit('|').next().unwrap_or_default().to_owned();
     let cluster = service.split('/').next().unwrap_or_default();
-    let Some(address) = forwarder.simulators.get(cluster) else { return axum::http::StatusCode::NOT_FOUND };
+    let Some(address) = forwarder.simulators.get(cluster) else {
+        return axum::http::StatusCode::NOT_FOUND;
+    };
     let body = serde_json::json!({ "service": service });
-    match forwarder.http.post(format!("http://{address}/page")).timeout(FORWARD_TIMEOUT).json(&body).send().await {
+    match forwarder
+        .http
+        .post(format!("http://{address}/page"))
+        .timeout(FORWARD_TIMEOUT)
+        .json(&body)
+        .send()
+        .await
+    {
         Ok(answer) if answer.status().is_success() => axum::http::StatusCode::ACCEPTED,
         _ => axum::http::StatusCode::BAD_GATEWAY,
     }
@@ -84,16 +105,33 @@ async fn answer_approvals(human: CoordinatorClient, clock: RunClock) {
     let mut pending_since: BTreeMap<EntryId, Timestamp> = BTreeMap::new();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let (Ok(status), Ok(entries)) = (human.status().await, human.entries(0).await) else { continue };
-        let waiting: Vec<_> = entries.into_iter().filter(|e| e.state == EntryState::AwaitingApproval).collect();
+        let (Ok(status), Ok(entries)) = (human.status().await, human.entries(0).await) else {
+            continue;
+        };
+        let waiting: Vec<_> = entries
+            .into_iter()
+            .filter(|e| e.state == EntryState::AwaitingApproval)
+            .collect();
         pending_since.retain(|id, _| waiting.iter().any(|e| e.id == *id));
         for entry in waiting {
-            let since = *pending_since.entry(entry.id.clone()).or_insert_with(|| clock.now());
+            let since = *pending_since
+                .entry(entry.id.clone())
+                .or_insert_with(|| clock.now());
             if clock.now().since_ms(since) < APPROVAL_DELAY_MS {
                 continue;
             }
-            let command = Command::Approve { entry: entry.id.clone(), digest: entry.digest.clone(), stop_epoch: status.stop.epoch };
-            if let Err(error) = human.submit(format!("approve-{}-{}", entry.id, status.stop.epoch).into(), command).await {
+            let command = Command::Approve {
+                entry: entry.id.clone(),
+                digest: entry.digest.clone(),
+                stop_epoch: status.stop.epoch,
+            };
+            if let Err(error) = human
+                .submit(
+                    format!("approve-{}-{}", entry.id, status.stop.epoch).into(),
+                    command,
+                )
+                .await
+            {
                 tracing::warn!(%error, "cannot submit an approval");
             }
         }

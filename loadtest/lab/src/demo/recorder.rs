@@ -1,4 +1,5 @@
-//! Records the incidents that the demo's mesh publishes, and passes them to the adjudicator with the simulators' ground truth.
+//! Records the incidents that the demo's mesh publishes, and passes them to the adjudicator with
+//! the simulators' ground truth.
 
 use super::layout::Layout;
 use crate::adjudicator::{Adjudicator, PhaseReport};
@@ -21,16 +22,36 @@ pub struct IncidentRecorder {
 
 /// Returns the last state of every fault in these files. An incomplete last line is ignored.
 pub fn read_truth(files: &[PathBuf]) -> Vec<TruthRecord> {
-    let whole = |text: String| text.rfind('\n').map(|end| text[..=end].to_owned()).unwrap_or_default();
-    let texts = files.iter().filter_map(|f| std::fs::read_to_string(f).ok()).map(whole);
-    texts.filter_map(|t| truth::read(&t).ok()).flatten().collect()
+    let whole = |text: String| {
+        text.rfind('\n')
+            .map(|end| text[..=end].to_owned())
+            .unwrap_or_default()
+    };
+    let texts = files
+        .iter()
+        .filter_map(|f| std::fs::read_to_string(f).ok())
+        .map(whole);
+    texts
+        .filter_map(|t| truth::read(&t).ok())
+        .flatten()
+        .collect()
 }
 
 impl IncidentRecorder {
-    /// Creates a recorder. If `day_ms` is set, it is the length of a day, and agents are promoted when they qualify.
+    /// Creates a recorder. If `day_ms` is set, it is the length of a day, and agents are promoted
+    /// when they qualify.
     pub fn new(operator: CoordinatorClient, layout: &Layout, day_ms: Option<i64>) -> Self {
-        let truth_files = layout.simulators.keys().map(|c| layout.truth_file(c)).collect();
-        Self { adjudicator: Adjudicator::new(operator, day_ms), truth_files, revision: 0, history: History::default() }
+        let truth_files = layout
+            .simulators
+            .keys()
+            .map(|c| layout.truth_file(c))
+            .collect();
+        Self {
+            adjudicator: Adjudicator::new(operator, day_ms),
+            truth_files,
+            revision: 0,
+            history: History::default(),
+        }
     }
 
     /// Returns everything that was published about the incidents.
@@ -56,7 +77,10 @@ impl IncidentRecorder {
     /// # Errors
     /// Returns an error if the bus or the coordinator does not answer.
     pub async fn poll(&mut self, bus: &JetStreamBus, now: Timestamp) -> PortResult<()> {
-        for value in bus.latest(IncidentRecord::TOPIC_PREFIX, self.revision).await? {
+        for value in bus
+            .latest(IncidentRecord::TOPIC_PREFIX, self.revision)
+            .await?
+        {
             self.revision = self.revision.max(value.revision);
             if let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) {
                 self.adjudicator.observe(&record);
@@ -66,6 +90,8 @@ impl IncidentRecorder {
         if !self.adjudicator.has_due(now) {
             return Ok(());
         }
-        self.adjudicator.run(&read_truth(&self.truth_files), now).await
+        self.adjudicator
+            .run(&read_truth(&self.truth_files), now)
+            .await
     }
 }

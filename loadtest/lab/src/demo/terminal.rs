@@ -26,11 +26,19 @@ pub struct Terminal {
 impl Terminal {
     /// Creates the output. With `quiet`, nothing is printed.
     pub fn new(quiet: bool, length_s: u64) -> Self {
-        let bar = if quiet { ProgressBar::hidden() } else { ProgressBar::new(length_s) };
-        let style =
-            ProgressStyle::with_template("{elapsed_precise} {wide_bar:.dim} {msg}").unwrap_or_else(|_| ProgressStyle::default_bar());
+        let bar = if quiet {
+            ProgressBar::hidden()
+        } else {
+            ProgressBar::new(length_s)
+        };
+        let style = ProgressStyle::with_template("{elapsed_precise} {wide_bar:.dim} {msg}")
+            .unwrap_or_else(|_| ProgressStyle::default_bar());
         bar.set_style(style);
-        Self { bar, started: Instant::now(), quiet }
+        Self {
+            bar,
+            started: Instant::now(),
+            quiet,
+        }
     }
 
     /// Prints a line.
@@ -55,7 +63,9 @@ impl Terminal {
         self.print_line(&format!("dashboard  {dashboard}"));
         self.print_line(&format!("logs       {}", layout.dir.join("logs").display()));
         self.print_line("baselines learn for about a minute of event time before the first fault");
-        self.print_line("the clusters first send two weeks of simulated history, which is used to detect waste");
+        self.print_line(
+            "the clusters first send two weeks of simulated history, which is used to detect waste",
+        );
     }
 
     /// Updates the progress bar.
@@ -67,7 +77,12 @@ impl Terminal {
     pub fn report(&self, report: &DemoReport) {
         self.bar.finish_and_clear();
         if !self.quiet {
-            println!("\nseed {}, scenario {}\n{}", report.seed, report.scenario, ScoreTable(&report.score));
+            println!(
+                "\nseed {}, scenario {}\n{}",
+                report.seed,
+                report.scenario,
+                ScoreTable(&report.score)
+            );
             report.earned.iter().for_each(|one| print!("{one}"));
         }
     }
@@ -88,8 +103,16 @@ impl View {
     ///
     /// # Errors
     /// Returns an error if the bus or the coordinator does not answer.
-    pub async fn refresh(&mut self, bus: &JetStreamBus, reader: &CoordinatorClient, screen: &Terminal) -> anyhow::Result<()> {
-        for value in bus.latest(IncidentRecord::TOPIC_PREFIX, self.revision).await? {
+    pub async fn refresh(
+        &mut self,
+        bus: &JetStreamBus,
+        reader: &CoordinatorClient,
+        screen: &Terminal,
+    ) -> anyhow::Result<()> {
+        for value in bus
+            .latest(IncidentRecord::TOPIC_PREFIX, self.revision)
+            .await?
+        {
             self.revision = self.revision.max(value.revision);
             if let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) {
                 self.print_incident(&record, screen);
@@ -113,34 +136,68 @@ impl View {
                 Some(false) => "NoEffect".to_owned(),
                 None => format!("{:?}", entry.state),
             };
-            screen.print_line(&format!("  {state:<17} {undo}{}{why}", entry.work.action().sentence()));
+            screen.print_line(&format!(
+                "  {state:<17} {undo}{}{why}",
+                entry.work.action().sentence()
+            ));
         }
         for (agent, view) in reader.status().await?.phases {
             let phase = view.state.phase;
             if self.phases.insert(agent, phase) != Some(phase) {
-                screen.print_line(&format!("phase      {agent} is in {phase}: {}", view.state.because));
+                screen.print_line(&format!(
+                    "phase      {agent} is in {phase}: {}",
+                    view.state.because
+                ));
             }
         }
-        screen.step(&format!("{} incidents, {} actions", self.incidents.len(), self.entries.len()));
+        screen.step(&format!(
+            "{} incidents, {} actions",
+            self.incidents.len(),
+            self.entries.len()
+        ));
         Ok(())
     }
 
     fn print_incident(&mut self, record: &IncidentRecord, screen: &Terminal) {
         let incident = &record.incident;
         let (sentence, key) = match (&record.diagnosis, incident.status) {
-            (_, IncidentStatus::Resolved) => (format!("resolved   {}", incident.service), "resolved".to_owned()),
-            _ if record.needs_person_since.is_some() => {
-                (format!("person     {} needs a person", incident.service), "needs a person".to_owned())
-            }
-            (None, _) => (format!("incident   {} {} {:?}", incident.severity, incident.service, incident.symptoms()), "open".to_owned()),
+            (_, IncidentStatus::Resolved) => (
+                format!("resolved   {}", incident.service),
+                "resolved".to_owned(),
+            ),
+            _ if record.needs_person_since.is_some() => (
+                format!("person     {} needs a person", incident.service),
+                "needs a person".to_owned(),
+            ),
+            (None, _) => (
+                format!(
+                    "incident   {} {} {:?}",
+                    incident.severity,
+                    incident.service,
+                    incident.symptoms()
+                ),
+                "open".to_owned(),
+            ),
             (Some(diagnosis), _) => match &diagnosis.verdict {
-                Verdict::Cause { cause, .. } => {
-                    (format!("diagnosis  {:.2} {}", diagnosis.confidence, diagnosis.sentence), cause.to_string())
-                }
-                Verdict::Abstained { .. } => (format!("abstains   {}", diagnosis.sentence), "abstains".to_owned()),
+                Verdict::Cause { cause, .. } => (
+                    format!(
+                        "diagnosis  {:.2} {}",
+                        diagnosis.confidence, diagnosis.sentence
+                    ),
+                    cause.to_string(),
+                ),
+                Verdict::Abstained { .. } => (
+                    format!("abstains   {}", diagnosis.sentence),
+                    "abstains".to_owned(),
+                ),
             },
         };
-        if self.incidents.insert(incident.id.clone(), key.clone()).as_ref() != Some(&key) {
+        if self
+            .incidents
+            .insert(incident.id.clone(), key.clone())
+            .as_ref()
+            != Some(&key)
+        {
             screen.print_line(&sentence);
         }
     }

@@ -1,5 +1,5 @@
-//! Sends an observer every change of a simulated cluster. Watches do this in a real cluster; here it happens at fixed moments of
-//! virtual time.
+//! Sends an observer every change of a simulated cluster. Watches do this in a real cluster; here
+//! it happens at fixed moments of virtual time.
 
 use picket_inventory::{Access, Kind, Update, key_of};
 use picket_kubernetes::ChangeSink;
@@ -14,7 +14,10 @@ pub struct ChangeFeed {
 
 impl ChangeFeed {
     pub const fn new(changes: ChangeSink) -> Self {
-        Self { changes, seen: None }
+        Self {
+            changes,
+            seen: None,
+        }
     }
 
     /// Sends all changes since the last call.
@@ -23,10 +26,19 @@ impl ChangeFeed {
             Some(Ok(events)) => {
                 for event in events {
                     // Observers do not watch Secrets.
-                    let Some(kind) = Kind::of(&event.key.kind).filter(|kind| *kind != Kind::Secret) else { continue };
+                    let Some(kind) = Kind::of(&event.key.kind).filter(|kind| *kind != Kind::Secret)
+                    else {
+                        continue;
+                    };
                     self.changes.take(match event.change {
-                        ChangeType::Added | ChangeType::Modified => Update::Put { kind, objects: vec![(*event.object).clone()] },
-                        ChangeType::Deleted => Update::Removed { kind, key: (event.key.namespace, event.key.name) },
+                        ChangeType::Added | ChangeType::Modified => Update::Put {
+                            kind,
+                            objects: vec![(*event.object).clone()],
+                        },
+                        ChangeType::Deleted => Update::Removed {
+                            kind,
+                            key: (event.key.namespace, event.key.name),
+                        },
                     });
                 }
             }
@@ -37,11 +49,23 @@ impl ChangeFeed {
 
     fn list(&self, store: &ObjectStore) {
         for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::Secret) {
-            let objects: Vec<_> = store.list(&kind.api_version(), kind.as_str(), None).iter().map(|object| (**object).clone()).collect();
+            let objects: Vec<_> = store
+                .list(&kind.api_version(), kind.as_str(), None)
+                .iter()
+                .map(|object| (**object).clone())
+                .collect();
             let listed = objects.iter().filter_map(key_of).collect();
             self.changes.take(Update::Put { kind, objects });
-            self.changes.take(Update::EndOfList { kind, namespace: None, listed });
-            self.changes.take(Update::Access { kind, namespace: None, access: Access::Watched });
+            self.changes.take(Update::EndOfList {
+                kind,
+                namespace: None,
+                listed,
+            });
+            self.changes.take(Update::Access {
+                kind,
+                namespace: None,
+                access: Access::Watched,
+            });
         }
     }
 }

@@ -9,7 +9,8 @@ use std::path::PathBuf;
 /// Options of the ITBench evaluation.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ItBenchOptions {
-    /// The data set: a folder with `groundtruth` and `scenarios`, an archive of it, or a folder of archives.
+    /// The data set: a folder with `groundtruth` and `scenarios`, an archive of it, or a folder of
+    /// archives.
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
     /// Print the results as JSON.
@@ -22,7 +23,11 @@ pub struct ItBenchOptions {
 /// # Errors
 /// Returns an error if the data cannot be read or the diagnosis fails.
 pub async fn run(options: &ItBenchOptions) -> anyhow::Result<()> {
-    let bar = if options.json { indicatif::ProgressBar::hidden() } else { indicatif::ProgressBar::new(0) };
+    let bar = if options.json {
+        indicatif::ProgressBar::hidden()
+    } else {
+        indicatif::ProgressBar::new(0)
+    };
     let (path, shown) = (options.data.clone(), bar.clone());
     let report = tokio::task::spawn_blocking(move || {
         let set = Dataset::open(&path)?;
@@ -52,16 +57,34 @@ fn table(report: &ItBenchReport) -> String {
         ("other cause, not ranked", report.not_rankable.to_string()),
         ("no alert on a service", report.no_alerts.to_string()),
         ("no ground truth", report.no_truth.to_string()),
-        ("true cause in top 1, 3", format!("{}, {}", percent(report.top1), percent(report.top3))),
+        (
+            "true cause in top 1, 3",
+            format!("{}, {}", percent(report.top1), percent(report.top3)),
+        ),
         ("top 1 by chance", percent(report.top1_by_chance)),
-        ("causes named, wrong", format!("{}, {}", report.named, report.named_wrong)),
+        (
+            "causes named, wrong",
+            format!("{}, {}", report.named, report.named_wrong),
+        ),
         ("abstained", report.abstained.to_string()),
-        ("actions proposed, wrong", format!("{}, {}", report.acts_proposed, report.acts_wrong)),
+        (
+            "actions proposed, wrong",
+            format!("{}, {}", report.acts_proposed, report.acts_wrong),
+        ),
         ("alerts", report.alerts.to_string()),
-        ("without a symptom, left out", report.alerts_unknown.to_string()),
-        ("on no service, left out", report.alerts_unplaced.to_string()),
+        (
+            "without a symptom, left out",
+            report.alerts_unknown.to_string(),
+        ),
+        (
+            "on no service, left out",
+            report.alerts_unplaced.to_string(),
+        ),
     ];
-    let mut text: String = rows.iter().map(|(what, value)| format!("  {what:<32} {value}\n")).collect();
+    let mut text: String = rows
+        .iter()
+        .map(|(what, value)| format!("  {what:<32} {value}\n"))
+        .collect();
     let mut line = |what: String| {
         let fitting: String = what.chars().take(76).collect();
         let _ = writeln!(text, "  {fitting}");
@@ -69,13 +92,28 @@ fn table(report: &ItBenchReport) -> String {
     for (id, count) in &report.unknown {
         line(format!("no symptom: {id} ({count})"));
     }
-    for one in report.judged.iter().filter(|one| one.outcome == Outcome::Case && one.position != Some(1)) {
-        let place = one.position.map_or_else(|| "not among the suspects".to_owned(), |at| format!("rank {at} of {}", one.ranked));
+    for one in report
+        .judged
+        .iter()
+        .filter(|one| one.outcome == Outcome::Case && one.position != Some(1))
+    {
+        let place = one.position.map_or_else(
+            || "not among the suspects".to_owned(),
+            |at| format!("rank {at} of {}", one.ranked),
+        );
         let first = one.first.as_deref().unwrap_or("none");
-        line(format!("{}: {} at {place}; first {first}", one.scenario, one.right.join(" or ")));
+        line(format!(
+            "{}: {} at {place}; first {first}",
+            one.scenario,
+            one.right.join(" or ")
+        ));
     }
     for one in report.judged.iter().filter(|one| one.act_wrong) {
-        line(format!("{}: wrong action: {}", one.scenario, one.act.as_deref().unwrap_or_default()));
+        line(format!(
+            "{}: wrong action: {}",
+            one.scenario,
+            one.act.as_deref().unwrap_or_default()
+        ));
     }
     text
 }
@@ -120,9 +158,26 @@ mod tests {
         };
         let table = table(&report);
         assert!(table.lines().all(|line| line.len() <= 80), "{table}");
-        for part in ["134", "110", "21", "70.5 %, 91.2 %", "19.8 %", "9, 5", "122", "7, 6", "1212", "19", "14", "NoRequestsOpened (3)"] {
+        for part in [
+            "134",
+            "110",
+            "21",
+            "70.5 %, 91.2 %",
+            "19.8 %",
+            "9, 5",
+            "122",
+            "7, 6",
+            "1212",
+            "19",
+            "14",
+            "NoRequestsOpened (3)",
+        ] {
             assert!(table.contains(part), "{part} in {table}");
         }
-        assert!(table.contains("41: cart or c") && table.contains("41: wrong action: rollout_restart ad"), "{table}");
+        assert!(
+            table.contains("41: cart or c")
+                && table.contains("41: wrong action: rollout_restart ad"),
+            "{table}"
+        );
     }
 }

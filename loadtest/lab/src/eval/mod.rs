@@ -18,7 +18,8 @@ pub enum EvalCommand {
     PetShop(root_cause::PetShopOptions),
     /// Evaluate root-cause ranking on one day of Nezha, using only metrics.
     Nezha(root_cause::NezhaOptions),
-    /// Evaluate diagnosis on ITBench, using only alerts: rank of the cause, abstentions and actions.
+    /// Evaluate diagnosis on ITBench, using only alerts: rank of the cause, abstentions and
+    /// actions.
     #[command(name = "itbench")]
     ItBench(itbench::ItBenchOptions),
     /// Evaluate the streaming detector on the Numenta Anomaly Benchmark.

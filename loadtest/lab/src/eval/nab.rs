@@ -20,7 +20,11 @@ pub struct NabOptions {
 /// # Errors
 /// Returns an error if the data cannot be read.
 pub async fn run(options: &NabOptions) -> anyhow::Result<()> {
-    let bar = if options.json { indicatif::ProgressBar::hidden() } else { indicatif::ProgressBar::new(0) };
+    let bar = if options.json {
+        indicatif::ProgressBar::hidden()
+    } else {
+        indicatif::ProgressBar::new(0)
+    };
     let (path, shown) = (options.data.clone(), bar.clone());
     let report = tokio::task::spawn_blocking(move || {
         let set = Dataset::open(&path)?;
@@ -43,13 +47,27 @@ pub async fn run(options: &NabOptions) -> anyhow::Result<()> {
 fn table(report: &NabReport) -> String {
     let rows = [
         ("standard profile", format!("{:.1}", report.standard)),
-        ("rewarding few false positives", format!("{:.1}", report.low_fp)),
+        (
+            "rewarding few false positives",
+            format!("{:.1}", report.low_fp),
+        ),
         ("rewarding few misses", format!("{:.1}", report.low_fn)),
-        ("standard, threshold of the other half", format!("{:.1}", report.standard_split_half)),
-        ("windows hit", format!("{} of {}", report.windows_hit, report.windows)),
-        ("false positive rows", report.false_positive_rows.to_string()),
+        (
+            "standard, threshold of the other half",
+            format!("{:.1}", report.standard_split_half),
+        ),
+        (
+            "windows hit",
+            format!("{} of {}", report.windows_hit, report.windows),
+        ),
+        (
+            "false positive rows",
+            report.false_positive_rows.to_string(),
+        ),
     ];
-    rows.iter().map(|(what, value)| format!("  {what:<40} {value}\n")).collect()
+    rows.iter()
+        .map(|(what, value)| format!("  {what:<40} {value}\n"))
+        .collect()
 }
 
 #[cfg(test)]

@@ -4,7 +4,9 @@
 use anyhow::Context as _;
 use picket_diagnosis::Retriever;
 use picket_embedding::MiniLm;
-use picket_evaluation::retrieval::{RetrievalReport, documents, evaluate, questions, strip_alert_name};
+use picket_evaluation::retrieval::{
+    RetrievalReport, documents, evaluate, questions, strip_alert_name,
+};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -35,7 +37,11 @@ pub struct RetrievalOptions {
 /// # Errors
 /// Returns an error if a file cannot be read or the embedding model is missing.
 pub async fn run(options: &RetrievalOptions) -> anyhow::Result<()> {
-    let bar = if options.json { indicatif::ProgressBar::hidden() } else { indicatif::ProgressBar::new_spinner() };
+    let bar = if options.json {
+        indicatif::ProgressBar::hidden()
+    } else {
+        indicatif::ProgressBar::new_spinner()
+    };
     let (given, shown) = (options.clone(), bar.clone());
     let report = tokio::task::spawn_blocking(move || measure(&given, &shown)).await?;
     bar.finish_and_clear();
@@ -48,7 +54,10 @@ pub async fn run(options: &RetrievalOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn measure(options: &RetrievalOptions, bar: &indicatif::ProgressBar) -> anyhow::Result<RetrievalReport> {
+fn measure(
+    options: &RetrievalOptions,
+    bar: &indicatif::ProgressBar,
+) -> anyhow::Result<RetrievalReport> {
     let questions = questions(&options.queries, options.hard)?;
     let mut documents = documents(&options.documents)?;
     if options.hard {
@@ -57,11 +66,13 @@ fn measure(options: &RetrievalOptions, bar: &indicatif::ProgressBar) -> anyhow::
     let embedder = Arc::new(MiniLm::locate_and_load()?);
     bar.set_message(format!("embedding {} documents", documents.len()));
     bar.enable_steady_tick(TICK);
-    let retriever = Retriever::new(documents, Some(embedder)).context("the documents cannot be indexed")?;
+    let retriever =
+        Retriever::new(documents, Some(embedder)).context("the documents cannot be indexed")?;
     bar.set_message("searching");
     let started = Instant::now();
     let clock_ms = || started.elapsed().as_secs_f64() * 1000.0;
-    let progress = |done: usize, total: usize| bar.set_message(format!("searching, {done} of {total}"));
+    let progress =
+        |done: usize, total: usize| bar.set_message(format!("searching, {done} of {total}"));
     Ok(evaluate(&retriever, &questions, clock_ms, progress)?)
 }
 
@@ -70,21 +81,41 @@ fn table(report: &RetrievalReport) -> String {
     let percent = |share: f64| format!("{:.1} %", share * 100.0);
     let rows = [
         ("right document first", percent(report.recall_at_1)),
-        ("right document among the first five", percent(report.recall_at_5)),
+        (
+            "right document among the first five",
+            percent(report.recall_at_5),
+        ),
         ("mean reciprocal rank", format!("{:.3}", report.mrr)),
         ("queries", report.queries.to_string()),
-        ("queries whose documents are missing", report.queries_without_document.to_string()),
+        (
+            "queries whose documents are missing",
+            report.queries_without_document.to_string(),
+        ),
         ("documents", report.documents.to_string()),
-        ("ms per query, median", format!("{:.1}", report.ms_per_query_p50)),
-        ("ms per query, 95th percentile", format!("{:.1}", report.ms_per_query_p95)),
+        (
+            "ms per query, median",
+            format!("{:.1}", report.ms_per_query_p50),
+        ),
+        (
+            "ms per query, 95th percentile",
+            format!("{:.1}", report.ms_per_query_p95),
+        ),
     ];
     let misses = report.misses.iter().map(|miss| {
-        let place = miss.position.map_or_else(|| "not found".to_owned(), |at| format!("at rank {at}"));
+        let place = miss
+            .position
+            .map_or_else(|| "not found".to_owned(), |at| format!("at rank {at}"));
         let right: Vec<_> = miss.relevant.iter().map(ToString::to_string).collect();
-        let first = miss.first.as_ref().map_or_else(|| "nothing".to_owned(), ToString::to_string);
+        let first = miss
+            .first
+            .as_ref()
+            .map_or_else(|| "nothing".to_owned(), ToString::to_string);
         format!("  {} {place}; first {first}\n", right.join(" or "))
     });
-    rows.iter().map(|(what, value)| format!("  {what:<40} {value}\n")).chain(misses).collect()
+    rows.iter()
+        .map(|(what, value)| format!("  {what:<40} {value}\n"))
+        .chain(misses)
+        .collect()
 }
 
 #[cfg(test)]
@@ -94,7 +125,12 @@ mod tests {
 
     #[test]
     fn table_and_json_are_complete() {
-        let miss = Miss { query: "it is slow".into(), position: Some(3), first: Some("other".into()), relevant: ["right".into()].into() };
+        let miss = Miss {
+            query: "it is slow".into(),
+            position: Some(3),
+            first: Some("other".into()),
+            relevant: ["right".into()].into(),
+        };
         let report = RetrievalReport {
             recall_at_1: 0.917,
             recall_at_5: 0.991,
@@ -107,11 +143,27 @@ mod tests {
             misses: vec![miss],
         };
         let table = table(&report);
-        for number in ["91.7 %", "99.1 %", "0.946", "109", "372", "31.2", "47.5", "right at rank 3; first other"] {
+        for number in [
+            "91.7 %",
+            "99.1 %",
+            "0.946",
+            "109",
+            "372",
+            "31.2",
+            "47.5",
+            "right at rank 3; first other",
+        ] {
             assert!(table.contains(number), "{number} in {table}");
         }
         let json = serde_json::to_value(&report).unwrap();
-        for key in ["recall_at_1", "recall_at_5", "mrr", "queries", "documents", "ms_per_query_p50"] {
+        for key in [
+            "recall_at_1",
+            "recall_at_5",
+            "mrr",
+            "queries",
+            "documents",
+            "ms_per_query_p50",
+        ] {
             assert!(json[key].is_number(), "{key} in {json}");
         }
     }

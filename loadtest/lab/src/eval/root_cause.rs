@@ -34,7 +34,10 @@ pub struct NezhaOptions {
 /// Returns an error if the data cannot be read.
 pub async fn petshop(options: &PetShopOptions) -> anyhow::Result<()> {
     let data = options.data.clone();
-    run(options.json, move |progress| petshop::evaluate(&Dataset::open(&data)?, progress)).await
+    run(options.json, move |progress| {
+        petshop::evaluate(&Dataset::open(&data)?, progress)
+    })
+    .await
 }
 
 /// Evaluates root-cause ranking on one day of Nezha.
@@ -43,14 +46,24 @@ pub async fn petshop(options: &PetShopOptions) -> anyhow::Result<()> {
 /// Returns an error if the data cannot be read.
 pub async fn nezha(options: &NezhaOptions) -> anyhow::Result<()> {
     let (data, day) = (options.data.clone(), options.day.clone());
-    run(options.json, move |progress| nezha::evaluate(&Dataset::open(&data)?, &day, progress)).await
+    run(options.json, move |progress| {
+        nezha::evaluate(&Dataset::open(&data)?, &day, progress)
+    })
+    .await
 }
 
 /// Receives how many steps are done, and how many there are.
 type Progress = Box<dyn FnMut(usize, usize) + Send>;
 
-async fn run(json: bool, evaluate: impl FnOnce(Progress) -> Result<RootCauseReport, DatasetError> + Send + 'static) -> anyhow::Result<()> {
-    let bar = if json { indicatif::ProgressBar::hidden() } else { indicatif::ProgressBar::new(1) };
+async fn run(
+    json: bool,
+    evaluate: impl FnOnce(Progress) -> Result<RootCauseReport, DatasetError> + Send + 'static,
+) -> anyhow::Result<()> {
+    let bar = if json {
+        indicatif::ProgressBar::hidden()
+    } else {
+        indicatif::ProgressBar::new(1)
+    };
     let moved = bar.clone();
     let progress: Progress = Box::new(move |done, total| {
         moved.set_length(total as u64);
@@ -68,22 +81,53 @@ async fn run(json: bool, evaluate: impl FnOnce(Progress) -> Result<RootCauseRepo
 }
 
 fn percent(share: f64) -> String {
-    if share.is_nan() { "-".to_owned() } else { format!("{:.1} %", share * 100.0) }
+    if share.is_nan() {
+        "-".to_owned()
+    } else {
+        format!("{:.1} %", share * 100.0)
+    }
 }
 
 fn print(report: &RootCauseReport) {
-    let top = |[one, three, five]: [f64; 3]| format!("{}, {}, {}", percent(one), percent(three), percent(five));
-    println!("  {:<32} {}", "true cause in top 1, 3, 5", top([report.top1, report.top3, report.top5]));
-    println!("  {:<32} {}", "the same by largest z-score", top(report.largest_z));
+    let top = |[one, three, five]: [f64; 3]| {
+        format!("{}, {}, {}", percent(one), percent(three), percent(five))
+    };
+    println!(
+        "  {:<32} {}",
+        "true cause in top 1, 3, 5",
+        top([report.top1, report.top3, report.top5])
+    );
+    println!(
+        "  {:<32} {}",
+        "the same by largest z-score",
+        top(report.largest_z)
+    );
     println!("  {:<32} {}", "first and named", percent(report.top1_named));
-    println!("  {:<32} {} ({} windows)", "no cause in normal windows", percent(report.specificity), report.normal_windows);
+    println!(
+        "  {:<32} {} ({} windows)",
+        "no cause in normal windows",
+        percent(report.specificity),
+        report.normal_windows
+    );
     println!("  {:<32} {}", "cases", report.cases);
     for (name, part) in report.parts.iter().filter(|(_, part)| part.cases > 0) {
-        println!("  {name:<32} {} of {}", top([part.top1, part.top3, part.top5]), part.cases);
+        println!(
+            "  {name:<32} {} of {}",
+            top([part.top1, part.top3, part.top5]),
+            part.cases
+        );
     }
     for case in report.placed.iter().filter(|case| case.position != Some(1)) {
-        let place = case.position.map_or_else(|| "not among the suspects".to_owned(), |at| format!("rank {at}"));
+        let place = case.position.map_or_else(
+            || "not among the suspects".to_owned(),
+            |at| format!("rank {at}"),
+        );
         let first = case.first.as_deref().unwrap_or("none");
-        println!("  {}: {} at {place}; first {first} ({})", case.case, case.truth, case.reasons.join("; "));
+        println!(
+            "  {}: {} at {place}; first {first} ({})",
+            case.case,
+            case.truth,
+            case.reasons.join("; ")
+        );
     }
 }

@@ -8,7 +8,9 @@ use crate::simulator::WARMUP_S;
 use futures::StreamExt as _;
 use picket::roles::agent::retriever;
 use picket_diagnosis::Retriever;
-use picket_diagnosis::calibration::{Calibrator, brier_score, cross_fit, expected_calibration_error};
+use picket_diagnosis::calibration::{
+    Calibrator, brier_score, cross_fit, expected_calibration_error,
+};
 use picket_loadtest::bootstrap::ratio_lower_bound;
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::emitters::{Emitter, PACE};
@@ -28,10 +30,15 @@ pub struct ScenarioOptions {
     /// Scenario to run: demo, quiet, one-oom, conflict or earn.
     #[arg(long, default_value = "demo", value_name = "NAME")]
     scenario: Scenario,
-    /// Simulate realistic telemetry. 60s, 60s-without-k8sattributes, 10s and mixed imitate the Collector and SDKs. `exporters` imitates a Prometheus with only kube-state-metrics, cAdvisor and node-exporter. `api-only` sends no telemetry. Omit the name to get one row for each. With this option, faults last at least ten minutes. Without it, clusters send complete telemetry every 5 seconds, as in the demo.
+    /// Simulate realistic telemetry. 60s, 60s-without-k8sattributes, 10s and mixed imitate the
+    /// Collector and SDKs. `exporters` imitates a Prometheus with only kube-state-metrics, cAdvisor
+    /// and node-exporter. `api-only` sends no telemetry. Omit the name to get one row for each.
+    /// With this option, faults last at least ten minutes. Without it, clusters send complete
+    /// telemetry every 5 seconds, as in the demo.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = ALL)]
     emitter: Option<EmitterSelection>,
-    /// Length of one run in event time [default: 540; earn: 3600; quiet: 86400; with --emitter: 6000, quiet 86400].
+    /// Length of one run in event time [default: 540; earn: 3600; quiet: 86400; with --emitter:
+    /// 6000, quiet 86400].
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(200..=86_400))]
     duration_s: Option<u32>,
     /// Delay metrics by this many seconds.
@@ -65,12 +72,19 @@ impl std::str::FromStr for EmitterSelection {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text == ALL { Ok(Self::All) } else { text.parse().map(Self::One) }
+        if text == ALL {
+            Ok(Self::All)
+        } else {
+            text.parse().map(Self::One)
+        }
     }
 }
 
 fn share(text: &str) -> Result<f64, String> {
-    text.parse().ok().filter(|share| (0.0..=1.0).contains(share)).ok_or_else(|| format!("`{text}` is not a number between 0 and 1"))
+    text.parse()
+        .ok()
+        .filter(|share| (0.0..=1.0).contains(share))
+        .ok_or_else(|| format!("`{text}` is not a number between 0 and 1"))
 }
 
 impl ScenarioOptions {
@@ -101,7 +115,8 @@ impl ScenarioOptions {
     }
 }
 
-/// Length of a run with an emitter, in seconds: a longer warm-up, and then the demo's faults, slowed down by `PACE`.
+/// Length of a run with an emitter, in seconds: a longer warm-up, and then the demo's faults,
+/// slowed down by `PACE`.
 pub const EMITTER_RUN_S: i64 = ((540.0 - WARMUP_S) * PACE + WARMUP_EMITTER_S) as i64;
 
 /// Number of folds for the cross-validation of the calibration.
@@ -159,9 +174,19 @@ struct Run {
 async fn run_seed(spec: RunSpec, retriever: std::sync::Arc<Retriever>) -> anyhow::Result<Run> {
     let mut world = World::of(&spec, &retriever).await?;
     world.run(spec.duration_s).await?;
-    let earned = if world.adjudicator.promotes() { world.adjudicator.earned(spec.seed, START).await? } else { Vec::new() };
+    let earned = if world.adjudicator.promotes() {
+        world.adjudicator.earned(spec.seed, START).await?
+    } else {
+        Vec::new()
+    };
     let (truth, observed, trace) = world.finish().await?;
-    Ok(Run { seed: spec.seed, truth, observed, trace, earned })
+    Ok(Run {
+        seed: spec.seed,
+        truth,
+        observed,
+        trace,
+        earned,
+    })
 }
 
 /// The results of all seeds with one emitter.
@@ -177,7 +202,8 @@ struct Row {
 impl Row {
     fn add(&mut self, run: Run, emitter: Option<Emitter>) {
         let alone = score_with_emitter(&run.truth, &run.observed, emitter);
-        self.right.push((alone.catalogued_right, alone.catalogued_diagnosed));
+        self.right
+            .push((alone.catalogued_right, alone.catalogued_diagnosed));
         self.earned.extend(run.earned);
         self.truths.extend(run.truth);
         self.seen.incidents.extend(run.observed.incidents);
@@ -190,7 +216,10 @@ impl Row {
 
     fn score(&self, emitter: Option<Emitter>) -> Report {
         let mut report = score_with_emitter(&self.truths, &self.seen, emitter);
-        if let (Some(wilson), Some(over_runs)) = (report.diagnosis_accuracy_low, ratio_lower_bound(&self.right)) {
+        if let (Some(wilson), Some(over_runs)) = (
+            report.diagnosis_accuracy_low,
+            ratio_lower_bound(&self.right),
+        ) {
             report.diagnosis_accuracy_low = Some(wilson.min(over_runs));
         }
         report
@@ -215,14 +244,29 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
     );
     let retriever = tokio::task::spawn_blocking(retriever).await??;
     let runs = options.seeds * emitters.len() as u64;
-    let bar = if options.json { indicatif::ProgressBar::hidden() } else { indicatif::ProgressBar::new(runs) };
+    let bar = if options.json {
+        indicatif::ProgressBar::hidden()
+    } else {
+        indicatif::ProgressBar::new(runs)
+    };
     let disturbance = options.disturbance();
     let specs = emitters.iter().enumerate().flat_map(|(row, emitter)| {
         let disturbance = disturbance.clone();
-        (options.from..options.from + options.seeds)
-            .map(move |seed| (row, RunSpec { scenario, seed, duration_s, disturbance: disturbance.clone(), emitter: *emitter }))
+        (options.from..options.from + options.seeds).map(move |seed| {
+            (
+                row,
+                RunSpec {
+                    scenario,
+                    seed,
+                    duration_s,
+                    disturbance: disturbance.clone(),
+                    emitter: *emitter,
+                },
+            )
+        })
     });
-    // Runs are independent. Their results are returned in the order of the seeds, not in the order in which they finish.
+    // Runs are independent. Their results are returned in the order of the seeds, not in the order
+    // in which they finish.
     let at_once = std::thread::available_parallelism().map_or(1, usize::from);
     let mut runs = futures::stream::iter(specs.collect::<Vec<_>>())
         .map(|(row, spec)| {
@@ -235,35 +279,61 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
         let run = run??;
         if let Some(path) = &options.trace {
             use std::io::Write as _;
-            let mut file = std::fs::OpenOptions::new().create(true).append(true).open(path)?;
-            let emitter = emitters[row].map(|emitter| format!(" {emitter}")).unwrap_or_default();
+            let mut file = std::fs::OpenOptions::new()
+                .create(true)
+                .append(true)
+                .open(path)?;
+            let emitter = emitters[row]
+                .map(|emitter| format!(" {emitter}"))
+                .unwrap_or_default();
             writeln!(file, "SEED {}{emitter}\n{}", run.seed, run.trace)?;
         }
         rows[row].add(run, emitters[row]);
         bar.inc(1);
     }
     bar.finish_and_clear();
-    let reports: Vec<Report> = rows.iter().zip(&emitters).map(|(row, emitter)| row.score(*emitter)).collect();
+    let reports: Vec<Report> = rows
+        .iter()
+        .zip(&emitters)
+        .map(|(row, emitter)| row.score(*emitter))
+        .collect();
     if let ([report], [row]) = (reports.as_slice(), rows.as_slice()) {
         print(report, &row.earned, options.json)?;
     } else {
         let rows: Vec<_> = emitters.iter().flatten().copied().zip(&reports).collect();
         if options.json {
-            let rows: Vec<_> = rows.iter().map(|(emitter, score)| EmitterReport { emitter: emitter.as_str(), score }).collect();
+            let rows: Vec<_> = rows
+                .iter()
+                .map(|(emitter, score)| EmitterReport {
+                    emitter: emitter.as_str(),
+                    score,
+                })
+                .collect();
             println!("{}", serde_json::to_string_pretty(&rows)?);
         } else {
             print!("{}", EmitterTable(&rows));
         }
     }
     for report in &reports {
-        anyhow::ensure!(report.violations.values().all(|n| *n == 0), "invariants were violated: {:?}", report.violations);
+        anyhow::ensure!(
+            report.violations.values().all(|n| *n == 0),
+            "invariants were violated: {:?}",
+            report.violations
+        );
     }
     Ok(())
 }
 
 fn print(report: &Report, earned: &[PhaseReport], json: bool) -> anyhow::Result<()> {
     if json {
-        println!("{}", serde_json::to_string_pretty(&EvalReport { score: report, calibration: CalibrationReport::of(report), earned })?);
+        println!(
+            "{}",
+            serde_json::to_string_pretty(&EvalReport {
+                score: report,
+                calibration: CalibrationReport::of(report),
+                earned
+            })?
+        );
         return Ok(());
     }
     println!("{}", ScoreTable(report));

@@ -25,7 +25,9 @@ use picket_core::ports::{Bus as _, Coordinator as _, Notifier, PortError, PortRe
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_diagnosis::{EvidenceEngine, Retriever, Settings as EngineSettings};
-use picket_kubernetes::{ApiObjects, FollowedReader, KubernetesExecutor, KubernetesReader, client_from_router};
+use picket_kubernetes::{
+    ApiObjects, FollowedReader, KubernetesExecutor, KubernetesReader, client_from_router,
+};
 use picket_loadtest::SimCluster;
 use picket_loadtest::disturbance::{Disturbance, LossyChannel};
 use picket_loadtest::emitters::{Emitter, PACE};
@@ -34,7 +36,9 @@ use picket_loadtest::kubernetes_api::{self, ApiTokens};
 use picket_loadtest::report::{GRACE_EMITTER_MS, Observations};
 use picket_loadtest::scenario::{EARN_DAY_S, Scenario, schedule, schedule_at_pace};
 use picket_loadtest::truth::TruthRecord;
-use picket_otlp::{normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces};
+use picket_otlp::{
+    normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces,
+};
 use picket_state_machine::{InMemoryCoordinator, InMemoryHandle};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -44,9 +48,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub const START: Timestamp = Timestamp(1_767_600_000_000);
 /// Length of one step in virtual time.
 const STEP_MS: i64 = 1000;
-/// Length of one step in runs with an emitter. It equals the shortest interval at which emitters report.
+/// Length of one step in runs with an emitter. It equals the shortest interval at which emitters
+/// report.
 const STEP_EMITTER_MS: i64 = 5000;
-/// Time before the first fault in runs with an emitter. The baselines need it, because some emitters report only once a minute.
+/// Time before the first fault in runs with an emitter. The baselines need it, because some
+/// emitters report only once a minute.
 pub const WARMUP_EMITTER_S: f64 = 1350.0;
 /// Age at which an incident is judged in runs with an emitter.
 const JUDGE_EMITTER_MS: i64 = 600_000;
@@ -57,7 +63,8 @@ const APPROVAL_DELAY_MS: i64 = 8000;
 const CALL_TIMEOUT_MS: u64 = 60_000;
 /// Number of consecutive steps with something unavailable after which the run fails.
 const UNAVAILABLE_MAX: u32 = 60;
-/// Number of batches that are kept after all readers have read them. Keeping all batches of a day would need too much memory.
+/// Number of batches that are kept after all readers have read them. Keeping all batches of a day
+/// would need too much memory.
 const BATCHES_RETAINED: usize = 1000;
 /// Maximum number of entries that are read at the end. A run creates fewer.
 const ENTRIES_MAX: usize = 1000;
@@ -87,9 +94,11 @@ impl Notifier for SimOnCall {
 
 type SimAgents = AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, EarlyPolicy, SimOnCall>;
 type SimObserver = Observer<InMemoryBus, InMemoryHandle, Kubernetes>;
-type SimActuator = Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
+type SimActuator =
+    Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
 
-/// Tolerates transient errors, such as stale facts, for a limited number of consecutive steps. Each role retries in the next step.
+/// Tolerates transient errors, such as stale facts, for a limited number of consecutive steps. Each
+/// role retries in the next step.
 #[derive(Default)]
 struct RetryBudget {
     last_error: Option<PortError>,
@@ -99,7 +108,11 @@ struct RetryBudget {
 impl RetryBudget {
     fn record(&mut self, stepped: PortResult<()>) -> PortResult<()> {
         match stepped {
-            Err(error @ (PortError::Unavailable { .. } | PortError::Full { .. } | PortError::Timeout { .. })) => {
+            Err(
+                error @ (PortError::Unavailable { .. }
+                | PortError::Full { .. }
+                | PortError::Timeout { .. }),
+            ) => {
                 self.last_error = Some(error);
                 Ok(())
             }
@@ -148,7 +161,14 @@ impl RunSpec {
         let duration_s = self.duration_s as f64;
         match self.emitter {
             None => schedule(self.scenario, self.seed, clusters, duration_s, WARMUP_S),
-            Some(_) => schedule_at_pace(self.scenario, self.seed, clusters, duration_s, WARMUP_EMITTER_S, PACE),
+            Some(_) => schedule_at_pace(
+                self.scenario,
+                self.seed,
+                clusters,
+                duration_s,
+                WARMUP_EMITTER_S,
+                PACE,
+            ),
         }
     }
 }
@@ -165,7 +185,8 @@ pub struct World {
     actuators: Vec<SimActuator>,
     agents: SimAgents,
     pending_since: BTreeMap<EntryId, Timestamp>,
-    /// Sends the observers the changes of their clusters' objects. Empty if the observers read lists instead.
+    /// Sends the observers the changes of their clusters' objects. Empty if the observers read
+    /// lists instead.
     change_feeds: BTreeMap<ClusterName, ChangeFeed>,
     emitter: Option<Emitter>,
     /// True if the on-call person denies all requests.
@@ -186,11 +207,26 @@ impl World {
         disturbance: &Disturbance,
         retriever: &Arc<Retriever>,
     ) -> anyhow::Result<Self> {
-        Self::of(&RunSpec { scenario, seed, duration_s, disturbance: disturbance.clone(), emitter: None }, retriever).await
+        Self::of(
+            &RunSpec {
+                scenario,
+                seed,
+                duration_s,
+                disturbance: disturbance.clone(),
+                emitter: None,
+            },
+            retriever,
+        )
+        .await
     }
 
     pub async fn of(spec: &RunSpec, retriever: &Arc<Retriever>) -> anyhow::Result<Self> {
-        let RunSpec { scenario, seed, emitter, .. } = *spec;
+        let RunSpec {
+            scenario,
+            seed,
+            emitter,
+            ..
+        } = *spec;
         let config = spec.config();
         let now = Arc::new(AtomicI64::new(START.0));
         let clock = {
@@ -206,25 +242,53 @@ impl World {
         let coordinator = InMemoryCoordinator::new(settings, key.clone(), clock.clone());
         let operator = coordinator.handle(Principal::Human("operator".into()));
         for agent in AgentKind::ALL.into_iter().filter(|_| !earns) {
-            let command = Command::SetPhase { agent, phase: Phase::Autonomous, stop_epoch: 0, why: "evaluation".into() };
-            operator.submit(format!("grant-{agent}").into(), command).await?;
+            let command = Command::SetPhase {
+                agent,
+                phase: Phase::Autonomous,
+                stop_epoch: 0,
+                why: "evaluation".into(),
+            };
+            operator
+                .submit(format!("grant-{agent}").into(), command)
+                .await?;
         }
-        // Names contain the seed, so that several runs can be scored together. A quiet day uses three clusters (72 services) for a larger sample.
-        let names = if scenario == Scenario::Quiet { &["east", "north", "west"][..] } else { &["east", "west"] };
-        let names: Vec<ClusterName> = names.iter().map(|n| ClusterName(format!("{n}-{seed}"))).collect();
+        // Names contain the seed, so that several runs can be scored together. A quiet day uses
+        // three clusters (72 services) for a larger sample.
+        let names = if scenario == Scenario::Quiet {
+            &["east", "north", "west"][..]
+        } else {
+            &["east", "west"]
+        };
+        let names: Vec<ClusterName> = names
+            .iter()
+            .map(|n| ClusterName(format!("{n}-{seed}")))
+            .collect();
         let plans = spec.faults(&names);
         let bus = InMemoryBus::default().with_retention(BATCHES_RETAINED);
-        let journals =
-            std::env::temp_dir().join(format!("picket-eval-{}-{seed}-{}", std::process::id(), emitter.map_or("", Emitter::as_str)));
+        let journals = std::env::temp_dir().join(format!(
+            "picket-eval-{}-{seed}-{}",
+            std::process::id(),
+            emitter.map_or("", Emitter::as_str)
+        ));
         let mut change_feeds = BTreeMap::new();
-        let (mut clusters, mut observers, mut actuators) = (BTreeMap::new(), Vec::new(), Vec::new());
+        let (mut clusters, mut observers, mut actuators) =
+            (BTreeMap::new(), Vec::new(), Vec::new());
         for name in &names {
-            let parameters = emitter.map_or_else(|| scenario.parameters(), |emitter| emitter.parameters(scenario));
+            let parameters = emitter.map_or_else(
+                || scenario.parameters(),
+                |emitter| emitter.parameters(scenario),
+            );
             let sim = SimCluster::new(name.as_str(), seed, START, parameters).with_faults(&plans);
             let sim = Arc::new(Mutex::new(sim));
-            let tokens = ApiTokens { read: "read".into(), write: "write".into() };
+            let tokens = ApiTokens {
+                read: "read".into(),
+                write: "write".into(),
+            };
             let api = |token: &str| {
-                ApiObjects::new(client_from_router(kubernetes_api::router(sim.clone(), tokens.clone()), token), CALL_TIMEOUT_MS)
+                ApiObjects::new(
+                    client_from_router(kubernetes_api::router(sim.clone(), tokens.clone()), token),
+                    CALL_TIMEOUT_MS,
+                )
             };
             let lists = KubernetesReader::new(name.clone(), api("read"));
             let reader = if emitter.is_some() {
@@ -266,22 +330,40 @@ impl World {
             actuators.push(Actuator::new(settings, ports, None));
             clusters.insert(name.clone(), sim);
         }
-        let person = SimOnCall { clusters: clusters.clone() };
+        let person = SimOnCall {
+            clusters: clusters.clone(),
+        };
         let agents = AgentKind::ALL.map(|kind| {
             let rules = config.limit_rules();
             let ports = AgentPorts {
                 bus: bus.clone(),
                 coordinator: coordinator.handle(Principal::Agent(kind)),
-                engine: EvidenceEngine::new(retriever.clone(), EngineSettings { top_k: 5, ..EngineSettings::default() }),
+                engine: EvidenceEngine::new(
+                    retriever.clone(),
+                    EngineSettings {
+                        top_k: 5,
+                        ..EngineSettings::default()
+                    },
+                ),
                 policy: EarlyPolicy { rules },
                 notifier: person.clone(),
             };
             (profile(kind), ports)
         });
         // Each cluster's telemetry is disturbed by its own random numbers.
-        let channels =
-            (0..).zip(&names).map(|(n, name)| (name.clone(), LossyChannel::new(spec.disturbance.clone(), seed ^ (n << 32)))).collect();
-        let adjudicator = Adjudicator::new(operator.clone(), earns.then_some((EARN_DAY_S * 1000.0) as i64));
+        let channels = (0..)
+            .zip(&names)
+            .map(|(n, name)| {
+                (
+                    name.clone(),
+                    LossyChannel::new(spec.disturbance.clone(), seed ^ (n << 32)),
+                )
+            })
+            .collect();
+        let adjudicator = Adjudicator::new(
+            operator.clone(),
+            earns.then_some((EARN_DAY_S * 1000.0) as i64),
+        );
         Ok(Self {
             now,
             bus,
@@ -289,12 +371,20 @@ impl World {
             channels,
             change_feeds,
             emitter,
-            adjudicator: if emitter.is_some() { adjudicator.with_delays(JUDGE_EMITTER_MS, GRACE_EMITTER_MS) } else { adjudicator },
+            adjudicator: if emitter.is_some() {
+                adjudicator.with_delays(JUDGE_EMITTER_MS, GRACE_EMITTER_MS)
+            } else {
+                adjudicator
+            },
             operator,
             clusters,
             observers,
             actuators,
-            agents: AgentGroup::new(agents, agent_settings(&names, config.mesh.look_interval.ms()), seed),
+            agents: AgentGroup::new(
+                agents,
+                agent_settings(&names, config.mesh.look_interval.ms()),
+                seed,
+            ),
             pending_since: BTreeMap::new(),
             denies: false,
             history: History::default(),
@@ -306,16 +396,34 @@ impl World {
 
     /// Returns a client for a cluster's API with the actuator's credentials.
     pub fn actuator_api(&self, cluster: usize) -> ApiObjects {
-        let sim = self.clusters.values().nth(cluster).expect("a cluster of the run").clone();
-        let tokens = ApiTokens { read: "read".into(), write: "write".into() };
-        ApiObjects::new(client_from_router(kubernetes_api::router(sim, tokens), "write"), CALL_TIMEOUT_MS)
+        let sim = self
+            .clusters
+            .values()
+            .nth(cluster)
+            .expect("a cluster of the run")
+            .clone();
+        let tokens = ApiTokens {
+            read: "read".into(),
+            write: "write".into(),
+        };
+        ApiObjects::new(
+            client_from_router(kubernetes_api::router(sim, tokens), "write"),
+            CALL_TIMEOUT_MS,
+        )
     }
 
     /// Makes every action require an approval, which the on-call person then denies.
     pub async fn deny_everything(&mut self) -> anyhow::Result<()> {
         for agent in AgentKind::ALL {
-            let command = Command::SetPhase { agent, phase: Phase::Assist, stop_epoch: 0, why: "a person decides".into() };
-            self.operator.submit(format!("assist-{agent}").into(), command).await?;
+            let command = Command::SetPhase {
+                agent,
+                phase: Phase::Assist,
+                stop_epoch: 0,
+                why: "a person decides".into(),
+            };
+            self.operator
+                .submit(format!("assist-{agent}").into(), command)
+                .await?;
         }
         self.denies = true;
         Ok(())
@@ -324,7 +432,10 @@ impl World {
     /// Returns the newest record of every incident.
     pub async fn incidents(&self) -> anyhow::Result<Vec<IncidentRecord>> {
         let messages = self.bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await?;
-        Ok(messages.iter().map(|message| serde_json::from_slice(&message.value)).collect::<Result<_, _>>()?)
+        Ok(messages
+            .iter()
+            .map(|message| serde_json::from_slice(&message.value))
+            .collect::<Result<_, _>>()?)
     }
 
     /// Continues the run for this many seconds.
@@ -332,7 +443,11 @@ impl World {
         let mut now = Timestamp(self.now.load(Ordering::SeqCst));
         let end = now.plus_ms(duration_s * 1000);
         let mut retries = RetryBudget::default();
-        let step_ms = if self.emitter.is_some() { STEP_EMITTER_MS } else { STEP_MS };
+        let step_ms = if self.emitter.is_some() {
+            STEP_EMITTER_MS
+        } else {
+            STEP_MS
+        };
         while now < end {
             now = now.plus_ms(step_ms);
             self.now.store(now.0, Ordering::SeqCst);
@@ -374,7 +489,10 @@ impl World {
             batches.extend(normalise_logs(&telemetry.logs, name, now).0);
             batches.extend(normalise_samples(telemetry.samples, name));
             for event in &telemetry.falco {
-                batches.extend(normalise_falco(&serde_json::to_vec(event)?, name, now).map_err(anyhow::Error::msg)?);
+                batches.extend(
+                    normalise_falco(&serde_json::to_vec(event)?, name, now)
+                        .map_err(anyhow::Error::msg)?,
+                );
             }
             let arrived = match self.channels.get_mut(name) {
                 Some(channel) => channel.transmit(batches, now),
@@ -392,20 +510,40 @@ impl World {
 
     async fn answer_approvals(&mut self, now: Timestamp) -> anyhow::Result<()> {
         let stop_epoch = self.operator.status().await?.stop.epoch;
-        for entry in self.operator.entries(0).await?.into_iter().filter(|e| e.state == EntryState::AwaitingApproval) {
+        for entry in self
+            .operator
+            .entries(0)
+            .await?
+            .into_iter()
+            .filter(|e| e.state == EntryState::AwaitingApproval)
+        {
             let since = *self.pending_since.entry(entry.id.clone()).or_insert(now);
             if now.since_ms(since) < APPROVAL_DELAY_MS {
                 continue;
             }
             let (request_id, id) = (format!("answer-{}", entry.id).into(), entry.id);
             let workload = &entry.work.action().service;
-            let is_needed = || self.clusters.get(&workload.cluster).is_some_and(|sim| lock(sim).is_cluster_dependency(workload));
+            let is_needed = || {
+                self.clusters
+                    .get(&workload.cluster)
+                    .is_some_and(|sim| lock(sim).is_cluster_dependency(workload))
+            };
             let command = if self.denies {
-                Command::Deny { entry: id, why: "not today".into() }
+                Command::Deny {
+                    entry: id,
+                    why: "not today".into(),
+                }
             } else if self.emitter.is_some() && is_needed() {
-                Command::Deny { entry: id, why: "the cluster itself depends on it".into() }
+                Command::Deny {
+                    entry: id,
+                    why: "the cluster itself depends on it".into(),
+                }
             } else {
-                Command::Approve { entry: id, digest: entry.digest, stop_epoch }
+                Command::Approve {
+                    entry: id,
+                    digest: entry.digest,
+                    stop_epoch,
+                }
             };
             self.operator.submit(request_id, command).await?;
         }
@@ -414,7 +552,11 @@ impl World {
 
     /// Records every message about an incident, not only the last one.
     async fn record_incidents(&mut self, now: Timestamp) -> anyhow::Result<()> {
-        for value in self.bus.latest(IncidentRecord::TOPIC_PREFIX, self.incident_revision).await? {
+        for value in self
+            .bus
+            .latest(IncidentRecord::TOPIC_PREFIX, self.incident_revision)
+            .await?
+        {
             self.incident_revision = self.incident_revision.max(value.revision);
             let record: IncidentRecord = serde_json::from_slice(&value.value)?;
             self.adjudicator.observe(&record);
@@ -427,7 +569,10 @@ impl World {
     }
 
     fn truths(&self) -> Vec<TruthRecord> {
-        self.clusters.values().flat_map(|sim| lock(sim).truths()).collect()
+        self.clusters
+            .values()
+            .flat_map(|sim| lock(sim).truths())
+            .collect()
     }
 
     pub async fn finish(self) -> anyhow::Result<(Vec<TruthRecord>, Observations, String)> {
@@ -437,7 +582,16 @@ impl World {
         let violations = self.operator.status().await?.violations;
         let (incidents, diagnoses) = self.history.into_parts();
         _ = std::fs::remove_dir_all(&self.journals);
-        Ok((truths, Observations { incidents, diagnoses, ledger, violations }, trace))
+        Ok((
+            truths,
+            Observations {
+                incidents,
+                diagnoses,
+                ledger,
+                violations,
+            },
+            trace,
+        ))
     }
 }
 

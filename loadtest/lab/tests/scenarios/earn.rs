@@ -10,25 +10,44 @@ use picket_loadtest::scenario::Scenario;
 /// Runs the whole pipeline for an hour of event time, which takes about three minutes on one core.
 #[tokio::test]
 async fn agents_earn_phases_and_act_within_them() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever).await.unwrap().unwrap();
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever)
+        .await
+        .unwrap()
+        .unwrap();
     let scenario = Scenario::Earn;
     let duration_s = i64::try_from(scenario.run_s()).unwrap();
-    let mut world = World::new(scenario, 1, duration_s, &Disturbance::default(), &retriever).await.unwrap();
+    let mut world = World::new(scenario, 1, duration_s, &Disturbance::default(), &retriever)
+        .await
+        .unwrap();
     world.run(duration_s).await.unwrap();
     let earned = world.adjudicator.earned(1, START).await.unwrap();
     let (_, seen, _) = world.finish().await.unwrap();
-    assert!(seen.violations.values().all(|n| *n == 0), "{:?}", seen.violations);
+    assert!(
+        seen.violations.values().all(|n| *n == 0),
+        "{:?}",
+        seen.violations
+    );
     assert_eq!(earned.len(), AgentKind::ALL.len());
     for one in &earned {
         let steps: Vec<_> = one.steps.iter().map(|s| s.to).collect();
         assert_eq!(steps, [Phase::Assist, Phase::Autonomous], "{one}");
-        assert!(one.episodes >= 100 && one.steps.iter().all(|s| s.because.contains("earned")), "{one:?}");
-        let [assist, autonomous] = [0, 1].map(|n| START.plus_ms((one.steps[n].at_s * 1000.0) as i64));
-        let applied = |e: &&LedgerEntry| e.proposal.agent == one.agent && at(e, EntryState::Claimed).is_some();
+        assert!(
+            one.episodes >= 100 && one.steps.iter().all(|s| s.because.contains("earned")),
+            "{one:?}"
+        );
+        let [assist, autonomous] =
+            [0, 1].map(|n| START.plus_ms((one.steps[n].at_s * 1000.0) as i64));
+        let applied = |e: &&LedgerEntry| {
+            e.proposal.agent == one.agent && at(e, EntryState::Claimed).is_some()
+        };
         let acts: Vec<_> = seen.ledger.iter().filter(applied).collect();
         // The FinOps agent waits while a cluster has problems, and in this scenario it nearly
         // always has.
-        assert!(!acts.is_empty() || one.agent == AgentKind::FinOps, "{} has acted", one.agent);
+        assert!(
+            !acts.is_empty() || one.agent == AgentKind::FinOps,
+            "{} has acted",
+            one.agent
+        );
         for act in acts {
             let claimed = at(act, EntryState::Claimed).unwrap();
             assert!(claimed >= assist, "{} acted in Observe: {act:?}", one.agent);
@@ -42,5 +61,9 @@ async fn agents_earn_phases_and_act_within_them() {
 }
 
 fn at(entry: &LedgerEntry, state: EntryState) -> Option<Timestamp> {
-    entry.history.iter().find(|(_, s)| *s == state).map(|(at, _)| *at)
+    entry
+        .history
+        .iter()
+        .find(|(_, s)| *s == state)
+        .map(|(at, _)| *at)
 }

@@ -9,15 +9,40 @@ use picket_loadtest::scenario::Scenario;
 /// Runs one seed with the fastest emitter, which takes about 20 seconds on one core.
 #[tokio::test]
 async fn detects_container_crashes_without_telemetry() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever).await.unwrap().unwrap();
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever)
+        .await
+        .unwrap()
+        .unwrap();
     let (emitter, duration_s) = (Emitter::ApiOnly, EMITTER_RUN_S);
-    let spec = RunSpec { scenario: Scenario::Demo, seed: 1, duration_s, disturbance: Disturbance::default(), emitter: Some(emitter) };
+    let spec = RunSpec {
+        scenario: Scenario::Demo,
+        seed: 1,
+        duration_s,
+        disturbance: Disturbance::default(),
+        emitter: Some(emitter),
+    };
     let mut world = World::of(&spec, &retriever).await.unwrap();
     world.run(duration_s).await.unwrap();
     let (truths, seen, trace) = world.finish().await.unwrap();
     let score = score_with_emitter(&truths, &seen, Some(emitter));
-    let found: Vec<_> = score.by_kind.iter().map(|(kind, row)| (*kind, row.injected, row.detected)).collect();
-    assert_eq!(found, [(FaultKind::OomKill, 1, 1), (FaultKind::MemoryLeak, 1, 1), (FaultKind::CrashLoop, 1, 1)], "{trace}");
+    let found: Vec<_> = score
+        .by_kind
+        .iter()
+        .map(|(kind, row)| (*kind, row.injected, row.detected))
+        .collect();
+    assert_eq!(
+        found,
+        [
+            (FaultKind::OomKill, 1, 1),
+            (FaultKind::MemoryLeak, 1, 1),
+            (FaultKind::CrashLoop, 1, 1)
+        ],
+        "{trace}"
+    );
     assert_eq!(score.false_positives, 0, "{trace}");
-    assert!(score.violations.values().all(|count| *count == 0), "{:?}", score.violations);
+    assert!(
+        score.violations.values().all(|count| *count == 0),
+        "{:?}",
+        score.violations
+    );
 }

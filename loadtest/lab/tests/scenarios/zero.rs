@@ -13,10 +13,24 @@ const WATCHED_S: i64 = 300;
 /// The service was scaled to zero by Picket as if it were idle, but other services call it.
 #[tokio::test]
 async fn scales_up_from_zero_when_called() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever).await.unwrap().unwrap();
-    let mut world = World::new(Scenario::OneOom, 3, 2 * WATCHED_S, &Disturbance::default(), &retriever).await.unwrap();
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever)
+        .await
+        .unwrap()
+        .unwrap();
+    let mut world = World::new(
+        Scenario::OneOom,
+        3,
+        2 * WATCHED_S,
+        &Disturbance::default(),
+        &retriever,
+    )
+    .await
+    .unwrap();
     world.run(WATCHED_S).await.unwrap();
-    let (api, at) = (world.actuator_api(0), Kind::Deployment.named("logistics", "tracking"));
+    let (api, at) = (
+        world.actuator_api(0),
+        Kind::Deployment.named("logistics", "tracking"),
+    );
     let annotations = json!({ FENCING_TOKEN: "1", REPLICAS_BEFORE_ZERO: "3" });
     let to_zero = json!({"metadata": { "annotations": annotations }, "spec": {"replicas": 0}});
     api.patch(&at, &to_zero, Mode::Commit).await.unwrap();
@@ -24,12 +38,24 @@ async fn scales_up_from_zero_when_called() {
     let deployment = api.get(&at).await.unwrap();
     assert_eq!(deployment["spec"]["replicas"], 3, "{deployment}");
     let (_, seen, _) = world.finish().await.unwrap();
-    assert!(seen.violations.values().all(|n| *n == 0), "{:?}", seen.violations);
+    assert!(
+        seen.violations.values().all(|n| *n == 0),
+        "{:?}",
+        seen.violations
+    );
     // The exporter gets no requests, and other services request far more resources than they use.
     // Ten minutes of measurements are not enough to propose savings.
-    let savings: Vec<_> = seen.ledger.iter().filter(|e| e.proposal.agent == AgentKind::FinOps).collect();
+    let savings: Vec<_> = seen
+        .ledger
+        .iter()
+        .filter(|e| e.proposal.agent == AgentKind::FinOps)
+        .collect();
     assert!(savings.is_empty(), "{savings:?}");
-    let back: Vec<_> = seen.ledger.iter().filter(|e| e.proposal.cause == Cause::ScaledToZero).collect();
+    let back: Vec<_> = seen
+        .ledger
+        .iter()
+        .filter(|e| e.proposal.cause == Cause::ScaledToZero)
+        .collect();
     assert!(
         matches!(&back[..], [entry] if entry.state == EntryState::Settled && entry.work.action().service.name == "tracking"),
         "{back:?}"

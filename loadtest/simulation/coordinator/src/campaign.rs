@@ -64,8 +64,17 @@ impl Summary {
 /// Runs each seed with the options from `options_of`. Calls `on_done` for each result, in the order
 /// of `seeds`.
 #[must_use]
-pub fn run_seeds(seeds: &[u64], options_of: impl Fn(u64) -> Options + Sync, on_done: impl FnMut(&Outcome) + Send) -> Summary {
-    run_all(seeds, &SimEvent::ALL, |seed| run_seed(seed, &options_of(seed), false), on_done)
+pub fn run_seeds(
+    seeds: &[u64],
+    options_of: impl Fn(u64) -> Options + Sync,
+    on_done: impl FnMut(&Outcome) + Send,
+) -> Summary {
+    run_all(
+        seeds,
+        &SimEvent::ALL,
+        |seed| run_seed(seed, &options_of(seed), false),
+        on_done,
+    )
 }
 
 /// Runs each seed with `run`, on all cores. Calls `on_done` for each result, in the order of
@@ -77,10 +86,21 @@ pub fn run_all(
     run: impl Fn(u64) -> Outcome + Sync,
     on_done: impl FnMut(&Outcome) + Send,
 ) -> Summary {
-    let summary = Summary { violations: no_violations(), happened: zero_counts(possible_events.iter().copied()), ..Summary::default() };
-    let results = Mutex::new(InOrder { done: BTreeMap::new(), next: 0, summary, on_done });
+    let summary = Summary {
+        violations: no_violations(),
+        happened: zero_counts(possible_events.iter().copied()),
+        ..Summary::default()
+    };
+    let results = Mutex::new(InOrder {
+        done: BTreeMap::new(),
+        next: 0,
+        summary,
+        on_done,
+    });
     let next = AtomicUsize::new(0);
-    let threads = std::thread::available_parallelism().map_or(1, NonZero::get).min(seeds.len());
+    let threads = std::thread::available_parallelism()
+        .map_or(1, NonZero::get)
+        .min(seeds.len());
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
@@ -88,12 +108,18 @@ pub fn run_all(
                     let place = next.fetch_add(1, Ordering::Relaxed);
                     let Some(seed) = seeds.get(place) else { return };
                     let outcome = run(*seed);
-                    results.lock().unwrap_or_else(PoisonError::into_inner).add(place, outcome);
+                    results
+                        .lock()
+                        .unwrap_or_else(PoisonError::into_inner)
+                        .add(place, outcome);
                 }
             });
         }
     });
-    results.into_inner().unwrap_or_else(PoisonError::into_inner).summary
+    results
+        .into_inner()
+        .unwrap_or_else(PoisonError::into_inner)
+        .summary
 }
 
 /// Holds results back until those of all earlier seeds have arrived.
@@ -122,9 +148,22 @@ mod tests {
     use std::sync::Condvar;
 
     fn outcome(seed: u64) -> Outcome {
-        let findings = if seed.is_multiple_of(2) { vec![Finding::new(Kind::Panic, "")] } else { Vec::new() };
+        let findings = if seed.is_multiple_of(2) {
+            vec![Finding::new(Kind::Panic, "")]
+        } else {
+            Vec::new()
+        };
         let (happened, trace) = (EventCounts::new(), String::new());
-        Outcome { seed, steps: 1, entries: 0, answered: (0, 0), happened, findings, trace_digest: 0, trace }
+        Outcome {
+            seed,
+            steps: 1,
+            entries: 0,
+            answered: (0, 0),
+            happened,
+            findings,
+            trace_digest: 0,
+            trace,
+        }
     }
 
     /// The first seed finishes last, provided that there is a second thread.

@@ -8,7 +8,9 @@ use crate::world::World;
 use picket_coordinator::api::error::Problem;
 use picket_coordinator::api::{reads, writes};
 use picket_coordinator::raft::EncodedRequest;
-use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage};
+use picket_core::coordination::{
+    Answer, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage,
+};
 use picket_core::ids::{Principal, RequestId};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -46,7 +48,14 @@ impl Client {
     /// `name` must be unique, because it is part of the request ids.
     #[must_use]
     pub fn new(world: &Arc<World>, principal: Principal, name: &str, seed: u64) -> Self {
-        Self { world: world.clone(), principal, name: name.to_owned(), rng: ChaCha8Rng::seed_from_u64(seed), asked: 0, preferred: 1 }
+        Self {
+            world: world.clone(),
+            principal,
+            name: name.to_owned(),
+            rng: ChaCha8Rng::seed_from_u64(seed),
+            asked: 0,
+            preferred: 1,
+        }
     }
 
     #[must_use]
@@ -96,11 +105,24 @@ impl Client {
             }
             let attempt = Duration::from_millis(left.min(self.rng.random_range(1_500..6_000)));
             let (world, node) = (self.world.clone(), self.preferred);
-            match call(&world, OUTSIDE, node, name, request_body.clone(), attempt, handle.clone()).await {
+            match call(
+                &world,
+                OUTSIDE,
+                node,
+                name,
+                request_body.clone(),
+                attempt,
+                handle.clone(),
+            )
+            .await
+            {
                 Ok(Ok(answer)) => return Ok(answer),
                 // The request is invalid, so other nodes would refuse it too.
                 Ok(Err(problem)) if (400..429).contains(&problem.status) => {
-                    return Err(NoAnswer::Refused(format!("{}: {}", problem.what, problem.why)));
+                    return Err(NoAnswer::Refused(format!(
+                        "{}: {}",
+                        problem.what, problem.why
+                    )));
                 }
                 Ok(Err(_)) | Err(CallFailed::Refused | CallFailed::Timeout) => {}
             }
@@ -117,19 +139,37 @@ impl Client {
     }
 
     /// Submits a command under the given request id.
-    pub async fn submit_as(&mut self, request_id: RequestId, command: Command) -> Result<Answer, NoAnswer> {
+    pub async fn submit_as(
+        &mut self,
+        request_id: RequestId,
+        command: Command,
+    ) -> Result<Answer, NoAnswer> {
         let principal = self.principal.clone();
-        let asked = CallRequest::Submit { principal: principal.clone(), request_id: request_id.clone() };
+        let asked = CallRequest::Submit {
+            principal: principal.clone(),
+            request_id: request_id.clone(),
+        };
         let number = self.world.history().begin(asked);
-        self.world.trace(format_args!("{principal} sends {request_id} {command:?}"));
-        let request_body = (principal.clone(), Request { request_id: request_id.clone(), command });
+        self.world
+            .trace(format_args!("{principal} sends {request_id} {command:?}"));
+        let request_body = (
+            principal.clone(),
+            Request {
+                request_id: request_id.clone(),
+                command,
+            },
+        );
         let handle = |node: Arc<Node>, (principal, request)| async move {
-            let encoded = EncodedRequest::new(&request).map_err(|e| Problem::bad_request("submit", e.to_string()))?;
+            let encoded = EncodedRequest::new(&request)
+                .map_err(|e| Problem::bad_request("submit", e.to_string()))?;
             writes::submit(&node, principal, encoded).await
         };
         let answer = self.call_with_retries("submit", request_body, handle).await;
-        self.world.trace(format_args!("{principal} receives {request_id} {answer:?}"));
-        let ended = answer.clone().map_or(CallResult::Unknown, |a| CallResult::Answered(Box::new(a)));
+        self.world
+            .trace(format_args!("{principal} receives {request_id} {answer:?}"));
+        let ended = answer
+            .clone()
+            .map_or(CallResult::Unknown, |a| CallResult::Answered(Box::new(a)));
         self.world.history().end(number, ended);
         answer
     }
@@ -139,25 +179,40 @@ impl Client {
         let number = self.world.history().begin(CallRequest::Status);
         let handle = |node: Arc<Node>, ()| async move {
             reads::linearize(&node, "status").await?;
-            Ok(node.machine.read_at(|state, last| (state.status(), last.map_or(0, |l| l.index))))
+            Ok(node
+                .machine
+                .read_at(|state, last| (state.status(), last.map_or(0, |l| l.index))))
         };
         let seen = self.call_with_retries("status", (), handle).await;
-        let ended =
-            seen.as_ref().map_or(CallResult::Unknown, |(status, index)| CallResult::Read { index: *index, digest: digest_of(status) });
+        let ended = seen
+            .as_ref()
+            .map_or(CallResult::Unknown, |(status, index)| CallResult::Read {
+                index: *index,
+                digest: digest_of(status),
+            });
         self.world.history().end(number, ended);
         seen.map(|(status, _)| status)
     }
 
     /// Returns the open entries and the newest `settled_max` ended ones.
     pub async fn entries(&mut self, settled_max: usize) -> Result<Vec<LedgerEntry>, NoAnswer> {
-        let number = self.world.history().begin(CallRequest::Entries(settled_max));
+        let number = self
+            .world
+            .history()
+            .begin(CallRequest::Entries(settled_max));
         let handle = move |node: Arc<Node>, ()| async move {
             reads::linearize(&node, "entries").await?;
-            Ok(node.machine.read_at(|state, last| (state.entries(settled_max), last.map_or(0, |l| l.index))))
+            Ok(node
+                .machine
+                .read_at(|state, last| (state.entries(settled_max), last.map_or(0, |l| l.index))))
         };
         let seen = self.call_with_retries("entries", (), handle).await;
-        let ended =
-            seen.as_ref().map_or(CallResult::Unknown, |(entries, index)| CallResult::Read { index: *index, digest: digest_of(entries) });
+        let ended = seen
+            .as_ref()
+            .map_or(CallResult::Unknown, |(entries, index)| CallResult::Read {
+                index: *index,
+                digest: digest_of(entries),
+            });
         self.world.history().end(number, ended);
         seen.map(|(entries, _)| entries)
     }

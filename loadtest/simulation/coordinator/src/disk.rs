@@ -63,7 +63,12 @@ pub struct DiskBehavior {
 
 impl DiskBehavior {
     /// A healthy disk.
-    pub const HEALTHY: Self = Self { sync_us_min: 100, sync_us_max: 1_500, fail_next_sync: false, power_fails_after: None };
+    pub const HEALTHY: Self = Self {
+        sync_us_min: 100,
+        sync_us_max: 1_500,
+        fail_next_sync: false,
+        power_fails_after: None,
+    };
 }
 
 struct DiskState {
@@ -126,7 +131,10 @@ impl MachineDisk {
     /// Returns access for a new process.
     #[must_use]
     pub fn mount(&self) -> SimDisk {
-        SimDisk { state: self.0.clone(), incarnation: self.state().incarnation }
+        SimDisk {
+            state: self.0.clone(),
+            incarnation: self.state().incarnation,
+        }
     }
 
     pub fn set_behavior(&self, behavior: DiskBehavior) {
@@ -191,7 +199,8 @@ impl FileState {
                     let mut torn = false;
                     // The file can have its new length but not the content. Blocks that were
                     // allocated and never written read as zeros.
-                    if share == 50 && rng.random_bool(0.5) && survived.len() < offset + bytes.len() {
+                    if share == 50 && rng.random_bool(0.5) && survived.len() < offset + bytes.len()
+                    {
                         survived.resize(offset + bytes.len(), 0);
                     }
                     let (mut at, mut blocks, mut kept) = (0, 0, 0);
@@ -200,12 +209,19 @@ impl FileState {
                         blocks += 1;
                         if rng.random_range(0..100) < share {
                             kept += 1;
-                            Self::apply(&mut survived, &Change::Write { offset: offset + at, bytes: bytes[at..end].to_vec() });
+                            Self::apply(
+                                &mut survived,
+                                &Change::Write {
+                                    offset: offset + at,
+                                    bytes: bytes[at..end].to_vec(),
+                                },
+                            );
                         }
                         at = end;
                     }
                     // The last block may be written only in part.
-                    if share == 50 && rng.random_bool(0.5) && survived.len() == offset + bytes.len() {
+                    if share == 50 && rng.random_bool(0.5) && survived.len() == offset + bytes.len()
+                    {
                         let tail = bytes.len().min(BLOCK_BYTES);
                         let cut = rng.random_range(0..=tail);
                         survived.truncate(offset + bytes.len() - cut);
@@ -227,14 +243,23 @@ impl FileState {
 
 impl DiskState {
     fn lose_power(&mut self) {
-        let mut kept = if self.pending_names.is_empty() { 0 } else { self.rng.random_range(0..=self.pending_names.len()) };
-        if matches!(self.pending_names.get(kept), Some(NameChange::RenamedAway(_))) {
+        let mut kept = if self.pending_names.is_empty() {
+            0
+        } else {
+            self.rng.random_range(0..=self.pending_names.len())
+        };
+        if matches!(
+            self.pending_names.get(kept),
+            Some(NameChange::RenamedAway(_))
+        ) {
             kept += 1;
         }
         for change in self.pending_names.drain(..).take(kept) {
             match change {
                 NameChange::Set(path, id) => drop(self.durable_names.insert(path, id)),
-                NameChange::Gone(path) | NameChange::RenamedAway(path) => drop(self.durable_names.remove(&path)),
+                NameChange::Gone(path) | NameChange::RenamedAway(path) => {
+                    drop(self.durable_names.remove(&path))
+                }
             }
         }
         self.pending_names.clear();
@@ -276,13 +301,20 @@ pub struct SimFile {
 
 impl SimDisk {
     fn operate<T>(&self, work: impl FnOnce(&mut DiskState) -> io::Result<T>) -> io::Result<T> {
-        work(self.state.lock().unwrap_or_else(PoisonError::into_inner).operate(self.incarnation)?)
+        work(
+            self.state
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .operate(self.incarnation)?,
+        )
     }
 
     /// Waits as long as a sync takes. Returns false if this sync must fail.
     async fn wait_for_sync(&self) -> io::Result<bool> {
         let (us, fails) = self.operate(|p| {
-            let us = p.rng.random_range(p.behavior.sync_us_min..=p.behavior.sync_us_max.max(p.behavior.sync_us_min));
+            let us = p.rng.random_range(
+                p.behavior.sync_us_min..=p.behavior.sync_us_max.max(p.behavior.sync_us_min),
+            );
             Ok((us, std::mem::take(&mut p.behavior.fail_next_sync)))
         })?;
         if fails {
@@ -300,14 +332,20 @@ impl OpenFile for SimFile {
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.disk.operate(|p| {
             let file = p.file(self.id)?;
-            file.change(Change::Write { offset: file.content.len(), bytes: bytes.to_vec() });
+            file.change(Change::Write {
+                offset: file.content.len(),
+                bytes: bytes.to_vec(),
+            });
             Ok(())
         })
     }
 
     fn write_at(&mut self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.disk.operate(|p| {
-            p.file(self.id)?.change(Change::Write { offset: offset as usize, bytes: bytes.to_vec() });
+            p.file(self.id)?.change(Change::Write {
+                offset: offset as usize,
+                bytes: bytes.to_vec(),
+            });
             Ok(())
         })
     }
@@ -356,7 +394,9 @@ impl Disk for SimDisk {
     }
 
     fn lock(&self, _path: &Path) -> io::Result<Option<SimLock>> {
-        self.operate(|p| Ok((!std::mem::replace(&mut p.locked, true)).then(|| SimLock(self.clone()))))
+        self.operate(|p| {
+            Ok((!std::mem::replace(&mut p.locked, true)).then(|| SimLock(self.clone())))
+        })
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
@@ -370,19 +410,31 @@ impl Disk for SimDisk {
         self.operate(|p| {
             let id = *p.names.get(path).ok_or_else(not_found)?;
             let (start, end) = (offset as usize, (offset + len_bytes) as usize);
-            Ok(p.file(id)?.content.get(start..end).ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
+            Ok(p.file(id)?
+                .content
+                .get(start..end)
+                .ok_or(io::ErrorKind::UnexpectedEof)?
+                .to_vec())
         })
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
-        self.operate(|p| Ok(p.names.keys().filter(|path| path.parent() == Some(dir)).cloned().collect()))
+        self.operate(|p| {
+            Ok(p.names
+                .keys()
+                .filter(|path| path.parent() == Some(dir))
+                .cloned()
+                .collect())
+        })
     }
 
     fn open(&self, path: &Path, how: OpenMode) -> io::Result<SimFile> {
         let id = self.operate(|p| {
             let known = p.names.get(path).copied();
             match (how, known) {
-                (OpenMode::New, Some(_)) => return Err(io::Error::from(io::ErrorKind::AlreadyExists)),
+                (OpenMode::New, Some(_)) => {
+                    return Err(io::Error::from(io::ErrorKind::AlreadyExists));
+                }
                 (OpenMode::Existing, None) => return Err(not_found()),
                 (OpenMode::Existing | OpenMode::InPlace, Some(id)) => return Ok(id),
                 (OpenMode::Empty, Some(id)) => {
@@ -398,7 +450,10 @@ impl Disk for SimDisk {
             p.pending_names.push(NameChange::Set(path.to_owned(), id));
             Ok(id)
         })?;
-        Ok(SimFile { disk: self.clone(), id })
+        Ok(SimFile {
+            disk: self.clone(),
+            id,
+        })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -409,7 +464,8 @@ impl Disk for SimDisk {
             let id = p.names.remove(from).ok_or_else(not_found)?;
             p.names.insert(to.to_owned(), id);
             p.pending_names.push(NameChange::Set(to.to_owned(), id));
-            p.pending_names.push(NameChange::RenamedAway(from.to_owned()));
+            p.pending_names
+                .push(NameChange::RenamedAway(from.to_owned()));
             Ok(())
         })
     }
@@ -442,7 +498,9 @@ impl Disk for SimDisk {
 
     fn join((): ()) {}
 
-    async fn run_blocking<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> io::Result<T> {
+    async fn run_blocking<T: Send + 'static>(
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> io::Result<T> {
         // Yield at least once, as work on another thread would.
         executor::sleep_us(1).await;
         Ok(work.await)
@@ -471,12 +529,18 @@ mod tests {
                 disk.sync_dir(Path::new("/d")).await.unwrap();
                 file.append(&[2; 2_000]).unwrap();
                 machine_disk.crash(true);
-                assert!(file.append(&[3]).is_err(), "a handle from before the crash is dead");
+                assert!(
+                    file.append(&[3]).is_err(),
+                    "a handle from before the crash is dead"
+                );
                 let read = machine_disk.mount().read(path).unwrap();
                 assert_eq!(read[..700], [1; 700]);
                 kept_sizes.insert(read.len());
             }
-            assert!(kept_sizes.contains(&700) && kept_sizes.contains(&2_700) && kept_sizes.len() > 3, "{kept_sizes:?}");
+            assert!(
+                kept_sizes.contains(&700) && kept_sizes.contains(&2_700) && kept_sizes.len() > 3,
+                "{kept_sizes:?}"
+            );
         });
     }
 
@@ -494,7 +558,12 @@ mod tests {
                 disk.sync_dir(Path::new("/d")).await.unwrap();
                 disk.rename(old, new).unwrap();
                 machine_disk.crash(true);
-                match machine_disk.mount().list(Path::new("/d")).unwrap().as_slice() {
+                match machine_disk
+                    .mount()
+                    .list(Path::new("/d"))
+                    .unwrap()
+                    .as_slice()
+                {
                     [path] if path == new => moved += 1,
                     [path] if path == old => stayed += 1,
                     names => panic!("seed {seed}: {names:?}"),
@@ -513,13 +582,24 @@ mod tests {
             let mut file = disk.open(path, OpenMode::New).unwrap();
             disk.sync_dir(Path::new("/d")).await.unwrap();
             file.append(b"lost").unwrap();
-            machine_disk.set_behavior(DiskBehavior { fail_next_sync: true, ..DiskBehavior::HEALTHY });
+            machine_disk.set_behavior(DiskBehavior {
+                fail_next_sync: true,
+                ..DiskBehavior::HEALTHY
+            });
             assert!(file.sync(SyncMode::Data).await.is_err());
             file.sync(SyncMode::Data).await.unwrap();
             machine_disk.crash(false);
-            assert_eq!(machine_disk.mount().read(path).unwrap(), b"lost", "the page cache has it");
+            assert_eq!(
+                machine_disk.mount().read(path).unwrap(),
+                b"lost",
+                "the page cache has it"
+            );
             machine_disk.crash(true);
-            assert_eq!(machine_disk.mount().read(path).unwrap(), b"", "the disk never had it");
+            assert_eq!(
+                machine_disk.mount().read(path).unwrap(),
+                b"",
+                "the disk never had it"
+            );
         });
     }
 }

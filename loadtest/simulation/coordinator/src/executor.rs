@@ -42,7 +42,8 @@ impl Ready {
     }
 
     fn push(&self, task: u64) {
-        self.tasks().insert((self.polls.load(Ordering::Relaxed), task));
+        self.tasks()
+            .insert((self.polls.load(Ordering::Relaxed), task));
     }
 }
 
@@ -108,7 +109,11 @@ pub enum Stuck {
 ///
 /// # Errors
 /// Returns [`Stuck`] if `main` cannot finish.
-pub fn run(seed: u64, polls_max: u64, main: impl Future<Output = ()> + Send + 'static) -> Result<(), Stuck> {
+pub fn run(
+    seed: u64,
+    polls_max: u64,
+    main: impl Future<Output = ()> + Send + 'static,
+) -> Result<(), Stuck> {
     let executor = Rc::new(Executor {
         now_ns: Cell::new(START_NS),
         next_task: Cell::new(0),
@@ -127,7 +132,9 @@ pub fn run(seed: u64, polls_max: u64, main: impl Future<Output = ()> + Send + 's
     let result = executor.run_until_done(main_task, polls_max);
     // Dropping a task can access channels and timers of others, so the executor must still exist.
     loop {
-        let Some((_, task)) = executor.tasks.borrow_mut().pop_first() else { break };
+        let Some((_, task)) = executor.tasks.borrow_mut().pop_first() else {
+            break;
+        };
         drop(task);
     }
     RUNNING.set(None);
@@ -146,8 +153,19 @@ impl Executor {
     fn spawn(&self, owner: Owner, work: Work) -> u64 {
         let task = self.next_task.get();
         self.next_task.set(task + 1);
-        let waker = Arc::new(TaskWaker { task, queued: AtomicBool::new(false), ready: self.ready.clone() });
-        self.tasks.borrow_mut().insert(task, Task { owner, work: Some(work), waker: waker.clone() });
+        let waker = Arc::new(TaskWaker {
+            task,
+            queued: AtomicBool::new(false),
+            ready: self.ready.clone(),
+        });
+        self.tasks.borrow_mut().insert(
+            task,
+            Task {
+                owner,
+                work: Some(work),
+                waker: waker.clone(),
+            },
+        );
         waker.wake();
         task
     }
@@ -158,7 +176,11 @@ impl Executor {
             return ready.pop_first().map(|(_, task)| task);
         }
         let mut order = self.order.borrow_mut();
-        let at = if order.random_range(0..100) < OUT_OF_ORDER_PERCENT { order.random_range(0..ready.len()) } else { 0 };
+        let at = if order.random_range(0..100) < OUT_OF_ORDER_PERCENT {
+            order.random_range(0..ready.len())
+        } else {
+            0
+        };
         let picked = ready.iter().nth(at).copied()?;
         ready.remove(&picked);
         Some(picked.1)
@@ -179,7 +201,9 @@ impl Executor {
                     return Err(Stuck::Spinning);
                 }
             }
-            let Some(((at, _), first)) = self.timers.borrow_mut().pop_first() else { return Err(Stuck::Deadlock) };
+            let Some(((at, _), first)) = self.timers.borrow_mut().pop_first() else {
+                return Err(Stuck::Deadlock);
+            };
             self.now_ns.set(at.max(self.now_ns.get()));
             first.wake();
         }
@@ -188,7 +212,9 @@ impl Executor {
     fn poll(&self, id: u64) {
         let (owner, mut work, waker) = {
             let mut tasks = self.tasks.borrow_mut();
-            let Some(task) = tasks.get_mut(&id) else { return };
+            let Some(task) = tasks.get_mut(&id) else {
+                return;
+            };
             if let Some(held) = self.stopped.borrow_mut().get_mut(&task.owner) {
                 held.push(id);
                 return;
@@ -199,7 +225,9 @@ impl Executor {
         };
         self.ready.polls.fetch_add(1, Ordering::Relaxed);
         let before = self.current.replace(owner);
-        let polled = work.as_mut().poll(&mut Context::from_waker(&Waker::from(waker)));
+        let polled = work
+            .as_mut()
+            .poll(&mut Context::from_waker(&Waker::from(waker)));
         self.current.set(before);
         let dead = self.dying.borrow_mut().remove(&owner);
         match polled {
@@ -221,7 +249,12 @@ impl Executor {
     fn drop_tasks_of(&self, owner: Owner) {
         self.stopped.borrow_mut().remove(&owner);
         loop {
-            let next = self.tasks.borrow().iter().find(|(_, t)| t.owner == owner).map(|(id, _)| *id);
+            let next = self
+                .tasks
+                .borrow()
+                .iter()
+                .find(|(_, t)| t.owner == owner)
+                .map(|(id, _)| *id);
             let Some(id) = next else { return };
             let gone = self.tasks.borrow_mut().remove(&id);
             // Dropping a task can wake others or cancel timers, so no `RefCell`
@@ -279,7 +312,11 @@ pub fn stop(owner: Owner) {
 /// Resumes the owner's tasks. Returns how many were ready in the meantime.
 pub fn resume(owner: Owner) -> usize {
     let Some(executor) = running() else { return 0 };
-    let held = executor.stopped.borrow_mut().remove(&owner).unwrap_or_default();
+    let held = executor
+        .stopped
+        .borrow_mut()
+        .remove(&owner)
+        .unwrap_or_default();
     held.iter().for_each(|task| executor.ready.push(*task));
     held.len()
 }
@@ -329,14 +366,19 @@ impl Future for Sleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let Some(executor) = running() else { return Poll::Pending };
+        let Some(executor) = running() else {
+            return Poll::Pending;
+        };
         self.forget();
         if executor.now_ns.get() >= self.at_ns {
             return Poll::Ready(());
         }
         let timer = (self.at_ns, executor.next_timer.get());
         executor.next_timer.set(timer.1 + 1);
-        executor.timers.borrow_mut().insert(timer, cx.waker().clone());
+        executor
+            .timers
+            .borrow_mut()
+            .insert(timer, cx.waker().clone());
         self.timer = Some(timer);
         Poll::Pending
     }

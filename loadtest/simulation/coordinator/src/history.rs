@@ -68,7 +68,8 @@ pub enum CallResult {
 #[derive(Clone, Debug)]
 pub struct Call {
     pub asked: CallRequest,
-    /// The highest log index that any caller had received when this call began. The call must take effect after it.
+    /// The highest log index that any caller had received when this call began. The call must take
+    /// effect after it.
     pub floor: u64,
     /// Virtual time in milliseconds.
     pub began_ms: u64,
@@ -106,7 +107,9 @@ pub fn is_provisional(reply: &Reply) -> bool {
     match reply {
         // A queued request is repeated with the same id until the lease is granted.
         Reply::Waiting { .. } => true,
-        Reply::Refused { violations } => violations.iter().any(|v| matches!(v.rule, LimitRule::Capacity | LimitRule::Deposed)),
+        Reply::Refused { violations } => violations
+            .iter()
+            .any(|v| matches!(v.rule, LimitRule::Capacity | LimitRule::Deposed)),
         _ => false,
     }
 }
@@ -114,7 +117,10 @@ pub fn is_provisional(reply: &Reply) -> bool {
 impl Call {
     #[must_use]
     pub const fn is_answered(&self) -> bool {
-        matches!(self.ended, Some((_, CallResult::Answered(_) | CallResult::Read { .. })))
+        matches!(
+            self.ended,
+            Some((_, CallResult::Answered(_) | CallResult::Read { .. }))
+        )
     }
 }
 
@@ -130,7 +136,8 @@ pub fn digest_of(value: &impl serde::Serialize) -> u64 {
         // Serialising cannot fail here, because a `Vec` takes every byte.
         let _ = serde_json::to_writer(&mut *text, value);
         let mut hasher = DefaultHasher::new();
-        // Write the whole text at once, because hashing many small pieces takes longer than serialising them.
+        // Write the whole text at once, because hashing many small pieces takes longer than
+        // serialising them.
         hasher.write(text);
         hasher.finish()
     })
@@ -140,7 +147,13 @@ pub fn digest_of(value: &impl serde::Serialize) -> u64 {
 #[must_use]
 pub fn difference(a: &str, b: &str) -> String {
     let same = a.bytes().zip(b.bytes()).take_while(|(a, b)| a == b).count();
-    let around = |text: &str| text.bytes().skip(same.saturating_sub(80)).take(240).map(char::from).collect::<String>();
+    let around = |text: &str| {
+        text.bytes()
+            .skip(same.saturating_sub(80))
+            .take(240)
+            .map(char::from)
+            .collect::<String>()
+    };
     format!("`{}` against `{}`", around(a), around(b))
 }
 
@@ -185,33 +198,60 @@ impl History {
         match before {
             // The index may jump forward by more than one, when a snapshot was installed.
             Some(before) if index <= before => {
-                self.add_finding(Kind::Replicas, format!("node {node} applies entry {index} after {before}"));
+                self.add_finding(
+                    Kind::Replicas,
+                    format!("node {node} applies entry {index} after {before}"),
+                );
             }
             _ => {}
         }
         if let Some(known) = self.log.get(&index) {
             if known.term != term || known.attributed != attributed || known.members != members {
-                let what = difference(&format!("{}:{:?}", known.term, known.attributed), &format!("{term}:{attributed:?}"));
+                let what = difference(
+                    &format!("{}:{:?}", known.term, known.attributed),
+                    &format!("{term}:{attributed:?}"),
+                );
                 self.add_finding(
                     Kind::Replicas,
-                    format!("entry {index} on node {node} differs from that on the first node to apply it: {what}"),
+                    format!(
+                        "entry {index} on node {node} differs from that on the first node to \
+                         apply it: {what}"
+                    ),
                 );
             } else if known.reply != reply {
                 let what = difference(&format!("{:?}", known.reply), &format!("{reply:?}"));
                 self.add_finding(
                     Kind::Replicas,
-                    format!("entry {index}: the reply of node {node} differs from that of the first node to apply it: {what}"),
+                    format!(
+                        "entry {index}: the reply of node {node} differs from that of the first \
+                         node to apply it: {what}"
+                    ),
                 );
             }
         } else {
             if let Some((attributed, _)) = &attributed {
-                let key = (attributed.principal.clone(), attributed.request.request_id.clone());
+                let key = (
+                    attributed.principal.clone(),
+                    attributed.request.request_id.clone(),
+                );
                 self.indexes.entry(key).or_default().push(index);
             }
-            if self.log.last_key_value().is_some_and(|(_, newest)| newest.term < term) {
+            if self
+                .log
+                .last_key_value()
+                .is_some_and(|(_, newest)| newest.term < term)
+            {
                 self.count_event(SimEvent::LeaderChanged);
             }
-            self.log.insert(index, AppliedEntry { term, attributed, members, reply });
+            self.log.insert(
+                index,
+                AppliedEntry {
+                    term,
+                    attributed,
+                    members,
+                    reply,
+                },
+            );
         }
         if is_sampled(index) {
             let digest = digest_of(state);
@@ -219,7 +259,10 @@ impl History {
             if known != digest {
                 self.add_finding(
                     Kind::Replicas,
-                    format!("after entry {index}, the state of node {node} differs from that of the first node to apply it"),
+                    format!(
+                        "after entry {index}, the state of node {node} differs from that of the \
+                         first node to apply it"
+                    ),
                 );
             }
         }
@@ -241,7 +284,12 @@ impl History {
     #[must_use]
     pub fn index_of(&self, principal: &Principal, request_id: &RequestId) -> Option<u64> {
         let indexes = self.indexes.get(&(principal.clone(), request_id.clone()))?;
-        let is_final = |index: &&u64| self.log.get(index).and_then(|a| a.reply.as_ref()).is_some_and(|reply| !is_provisional(reply));
+        let is_final = |index: &&u64| {
+            self.log
+                .get(index)
+                .and_then(|a| a.reply.as_ref())
+                .is_some_and(|reply| !is_provisional(reply))
+        };
         indexes.iter().find(is_final).or(indexes.last()).copied()
     }
 
@@ -255,7 +303,8 @@ impl History {
             let known = *self.watched.entry(change.revision).or_insert(digest);
             if change.revision != expected || known != digest {
                 let detail = format!(
-                    "a watch after {revision} returned a wrong entry or revision: got revision {}, expected {expected}",
+                    "a watch after {revision} returned a wrong entry or revision: got revision \
+                     {}, expected {expected}",
                     change.revision
                 );
                 self.add_finding(Kind::Linearizability, detail);
@@ -265,21 +314,37 @@ impl History {
 
     /// Records the start of a call and returns its number.
     pub fn begin(&mut self, asked: CallRequest) -> usize {
-        self.calls.push(Call { asked, floor: self.floor, began_ms: executor::elapsed_ms(), ended: None });
+        self.calls.push(Call {
+            asked,
+            floor: self.floor,
+            began_ms: executor::elapsed_ms(),
+            ended: None,
+        });
         self.calls.len() - 1
     }
 
     /// Records the end of a call. The log must already contain an answered command, because the
     /// answering node had applied it.
     pub fn end(&mut self, call: usize, ended: CallResult) {
-        let Some(of) = self.calls.get_mut(call) else { return };
+        let Some(of) = self.calls.get_mut(call) else {
+            return;
+        };
         of.ended = Some((executor::elapsed_ms(), ended.clone()));
         let asked = of.asked.clone();
         let place = match (&asked, &ended) {
-            (CallRequest::Submit { principal, request_id, .. }, CallResult::Answered(answer)) => {
+            (
+                CallRequest::Submit {
+                    principal,
+                    request_id,
+                    ..
+                },
+                CallResult::Answered(answer),
+            ) => {
                 let place = self.index_of(principal, request_id);
                 if place.is_none() {
-                    let detail = format!("{principal} got {answer:?} to {request_id}, which no node has applied");
+                    let detail = format!(
+                        "{principal} got {answer:?} to {request_id}, which no node has applied"
+                    );
                     self.add_finding(Kind::LostCommand, detail);
                 }
                 place

@@ -29,7 +29,12 @@ fn entries(range: Range<u64>) -> Vec<Entry> {
 }
 
 async fn indexes(log: &mut DiskLog) -> Vec<u64> {
-    log.try_get_log_entries(..).await.unwrap().iter().map(|e| e.log_id.index).collect()
+    log.try_get_log_entries(..)
+        .await
+        .unwrap()
+        .iter()
+        .map(|e| e.log_id.index)
+        .collect()
 }
 
 /// A killed process can leave entries in the page cache that never reached the disk: it died before
@@ -49,7 +54,9 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
                 ..DiskBehavior::HEALTHY
             });
             let (appended, mut dying) = (executor::elapsed_ms(), log.clone());
-            executor::spawn_for(executor::WORLD, async move { drop(dying.blocking_append(entries(3..5)).await) });
+            executor::spawn_for(executor::WORLD, async move {
+                drop(dying.blocking_append(entries(3..5)).await)
+            });
             // If the sync does not fail, the process must die before it completes.
             executor::sleep_ms(if sync_fails { 20 } else { 2 }).await;
             assert!(executor::elapsed_ms() > appended);
@@ -62,7 +69,11 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
             log.blocking_append(entries(5..6)).await.unwrap();
             machine_disk.crash(true);
             let mut log = open(&machine_disk).await.unwrap();
-            assert_eq!(indexes(&mut log).await, [0, 1, 2, 3, 4, 5], "sync failed: {sync_fails}");
+            assert_eq!(
+                indexes(&mut log).await,
+                [0, 1, 2, 3, 4, 5],
+                "sync failed: {sync_fails}"
+            );
         });
     }
 }
@@ -73,7 +84,10 @@ fn failed_log_writes_no_commit_hint() {
         let machine_disk = MachineDisk::new(1, 5);
         let mut log = open(&machine_disk).await.unwrap();
         log.blocking_append(entries(0..3)).await.unwrap();
-        machine_disk.set_behavior(DiskBehavior { fail_next_sync: true, ..DiskBehavior::HEALTHY });
+        machine_disk.set_behavior(DiskBehavior {
+            fail_next_sync: true,
+            ..DiskBehavior::HEALTHY
+        });
         assert!(log.blocking_append(entries(3..5)).await.is_err());
         // The other nodes have the entries, so they are committed anyway.
         log.save_committed(Some(id(4))).await.unwrap();
@@ -93,17 +107,30 @@ fn acknowledged_entries_survive_any_tear() {
             let mut log = open(&machine_disk).await.unwrap();
             let mut acknowledged = 0;
             for round in 0..4 {
-                log.blocking_append(entries(acknowledged..acknowledged + 7)).await.unwrap();
+                log.blocking_append(entries(acknowledged..acknowledged + 7))
+                    .await
+                    .unwrap();
                 acknowledged += 7;
                 let (mut dying, from) = (log.clone(), acknowledged);
-                machine_disk.set_behavior(DiskBehavior { sync_us_min: 5_000, sync_us_max: 5_000, ..DiskBehavior::HEALTHY });
-                executor::spawn_for(executor::WORLD, async move { drop(dying.blocking_append(entries(from..from + 9)).await) });
+                machine_disk.set_behavior(DiskBehavior {
+                    sync_us_min: 5_000,
+                    sync_us_max: 5_000,
+                    ..DiskBehavior::HEALTHY
+                });
+                executor::spawn_for(executor::WORLD, async move {
+                    drop(dying.blocking_append(entries(from..from + 9)).await)
+                });
                 executor::sleep_ms(1).await;
                 machine_disk.crash(true);
                 machine_disk.set_behavior(DiskBehavior::HEALTHY);
-                log = open(&machine_disk).await.unwrap_or_else(|e| panic!("seed {seed}, round {round}: {e}"));
+                log = open(&machine_disk)
+                    .await
+                    .unwrap_or_else(|e| panic!("seed {seed}, round {round}: {e}"));
                 let read = indexes(&mut log).await;
-                assert!(read.len() as u64 >= acknowledged, "seed {seed}, round {round}: {read:?}");
+                assert!(
+                    read.len() as u64 >= acknowledged,
+                    "seed {seed}, round {round}: {read:?}"
+                );
                 assert_eq!(read, (0..read.len() as u64).collect::<Vec<_>>());
                 acknowledged = read.len() as u64;
             }

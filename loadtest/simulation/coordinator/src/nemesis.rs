@@ -75,8 +75,14 @@ const FAULTS: [FaultKind; 17] = [
 ];
 
 /// Used for seeds that mostly test the disk.
-const DISK_FAULTS: [FaultKind; 6] =
-    [FaultKind::Fuse, FaultKind::Fuse, FaultKind::FailingSync, FaultKind::FailingSync, FaultKind::PowerFailure, FaultKind::SlowDisk];
+const DISK_FAULTS: [FaultKind; 6] = [
+    FaultKind::Fuse,
+    FaultKind::Fuse,
+    FaultKind::FailingSync,
+    FaultKind::FailingSync,
+    FaultKind::PowerFailure,
+    FaultKind::SlowDisk,
+];
 
 /// Injects faults until the time is up.
 pub async fn inject_faults(world: &Arc<World>, seed: u64) {
@@ -84,7 +90,10 @@ pub async fn inject_faults(world: &Arc<World>, seed: u64) {
     supervise(world, &mut rng);
     // Each seed uses only some kinds of faults, so that frequent kinds do not
     // hide the effects of others.
-    let mut kinds: Vec<_> = FAULTS.into_iter().filter(|_| rng.random_bool(0.5)).collect();
+    let mut kinds: Vec<_> = FAULTS
+        .into_iter()
+        .filter(|_| rng.random_bool(0.5))
+        .collect();
     let has_spares = world.options.nodes > world.options.voters;
     kinds.retain(|kind| *kind != FaultKind::Members || has_spares);
     if has_spares && !kinds.contains(&FaultKind::Members) {
@@ -161,8 +170,13 @@ async fn inject(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng) {
     world.trace(format_args!("{fault:?} of {id} for {lasts_ms} ms"));
     match fault {
         FaultKind::Isolate => {
-            let id = if rng.random_bool(0.4) { world.leader().unwrap_or(id) } else { id };
-            let (receives, sends) = [(false, false), (true, false), (false, true)][rng.random_range(0..3)];
+            let id = if rng.random_bool(0.4) {
+                world.leader().unwrap_or(id)
+            } else {
+                id
+            };
+            let (receives, sends) =
+                [(false, false), (true, false), (false, true)][rng.random_range(0..3)];
             let others = || ids.iter().filter(move |other| **other != id);
             let cuts = others().flat_map(|other| {
                 let to = (!sends).then_some((id, *other));
@@ -174,33 +188,73 @@ async fn inject(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng) {
         FaultKind::Split => {
             let sides: Vec<bool> = ids.iter().map(|_| rng.random_bool(0.5)).collect();
             let one_way = rng.random_bool(0.3);
-            let pairs = ids.iter().enumerate().flat_map(|(i, a)| ids.iter().enumerate().map(move |(j, b)| (i, *a, j, *b)));
-            let cuts = pairs.filter(|(i, _, j, _)| sides[*i] != sides[*j] && (!one_way || sides[*i]));
+            let pairs = ids
+                .iter()
+                .enumerate()
+                .flat_map(|(i, a)| ids.iter().enumerate().map(move |(j, b)| (i, *a, j, *b)));
+            let cuts =
+                pairs.filter(|(i, _, j, _)| sides[*i] != sides[*j] && (!one_way || sides[*i]));
             cut(world, cuts.map(|(_, a, _, b)| (a, b)).collect(), lasts_ms);
         }
         FaultKind::Unreachable => {
             let both = rng.random_bool(0.5);
-            cut(world, if both { vec![(0, id), (id, 0)] } else { vec![(id, 0)] }, lasts_ms);
+            cut(
+                world,
+                if both {
+                    vec![(0, id), (id, 0)]
+                } else {
+                    vec![(id, 0)]
+                },
+                lasts_ms,
+            );
         }
         FaultKind::Storm => degrade_network(world, rng, lasts_ms),
         FaultKind::KillProcess => world.kill(id, false),
         FaultKind::PowerFailure => world.kill(id, true),
         FaultKind::KillLeader => world.kill(world.leader().unwrap_or(id), rng.random_bool(0.7)),
-        FaultKind::Fuse => {
-            degrade_disk(world, id, DiskBehavior { power_fails_after: Some(rng.random_range(0..40)), ..DiskBehavior::HEALTHY }, lasts_ms)
-        }
+        FaultKind::Fuse => degrade_disk(
+            world,
+            id,
+            DiskBehavior {
+                power_fails_after: Some(rng.random_range(0..40)),
+                ..DiskBehavior::HEALTHY
+            },
+            lasts_ms,
+        ),
         FaultKind::Blackout => ids.iter().for_each(|id| world.kill(*id, true)),
         FaultKind::SlowDisk => {
             let sync_us_max = rng.random_range(5_000..600_000);
-            degrade_disk(world, id, DiskBehavior { sync_us_max, ..DiskBehavior::HEALTHY }, lasts_ms);
+            degrade_disk(
+                world,
+                id,
+                DiskBehavior {
+                    sync_us_max,
+                    ..DiskBehavior::HEALTHY
+                },
+                lasts_ms,
+            );
         }
-        FaultKind::FailingSync => degrade_disk(world, id, DiskBehavior { fail_next_sync: true, ..DiskBehavior::HEALTHY }, lasts_ms),
+        FaultKind::FailingSync => degrade_disk(
+            world,
+            id,
+            DiskBehavior {
+                fail_next_sync: true,
+                ..DiskBehavior::HEALTHY
+            },
+            lasts_ms,
+        ),
         FaultKind::Stop => {
-            let id = if rng.random_bool(0.4) { world.leader().unwrap_or(id) } else { id };
+            let id = if rng.random_bool(0.4) {
+                world.leader().unwrap_or(id)
+            } else {
+                id
+            };
             executor::stop(id);
             later(lasts_ms, move || resume(id));
         }
-        FaultKind::ClockJump => world.set_clock_offset(id, rng.random_range(-CLOCK_OFF_MS_MAX..=CLOCK_OFF_MS_MAX)),
+        FaultKind::ClockJump => {
+            world.set_clock_offset(id, rng.random_range(-CLOCK_OFF_MS_MAX..=CLOCK_OFF_MS_MAX))
+        }
         FaultKind::Snapshot => trigger(world, id, false),
         FaultKind::Elect => trigger(world, id, true),
         FaultKind::HandOver => transfer_leadership(world, rng.random()),
@@ -240,32 +294,53 @@ fn degrade_network(world: &Arc<World>, rng: &mut ChaCha8Rng, lasts_ms: u64) {
     later(lasts_ms, move || {
         let mut network = world.network();
         let cut = std::mem::take(&mut network.conditions.cut);
-        network.conditions = Conditions { cut, ..Conditions::healthy() };
+        network.conditions = Conditions {
+            cut,
+            ..Conditions::healthy()
+        };
     });
 }
 
 fn degrade_disk(world: &Arc<World>, id: u64, behavior: DiskBehavior, lasts_ms: u64) {
-    let Some(machine_disk) = world.machine_disk(id) else { return };
+    let Some(machine_disk) = world.machine_disk(id) else {
+        return;
+    };
     machine_disk.set_behavior(behavior);
-    later(lasts_ms, move || machine_disk.set_behavior(DiskBehavior::HEALTHY));
+    later(lasts_ms, move || {
+        machine_disk.set_behavior(DiskBehavior::HEALTHY)
+    });
 }
 
 /// Asks a node to build a snapshot or start an election. Does not wait for it.
 fn trigger(world: &Arc<World>, id: u64, election: bool) {
-    let Some(node) = world.running(id) else { return };
+    let Some(node) = world.running(id) else {
+        return;
+    };
     executor::spawn_for(id, async move {
         // This fails if the node is shutting down.
-        let _ = if election { node.raft.trigger().elect(false).await } else { node.raft.trigger().snapshot().await };
+        let _ = if election {
+            node.raft.trigger().elect(false).await
+        } else {
+            node.raft.trigger().snapshot().await
+        };
     });
 }
 
 /// Asks the leader to transfer its leadership to the most up-to-date voter. It may
 /// refuse or fail on the way.
 fn transfer_leadership(world: &Arc<World>, number: u32) {
-    let Some(node) = world.leader().and_then(|id| world.running(id)) else { return };
+    let Some(node) = world.leader().and_then(|id| world.running(id)) else {
+        return;
+    };
     executor::spawn_for(node.id, async move {
-        let request = MemberRequest { request_id: format!("hand-over-{number}").into(), change: MemberChange::Transfer { to: None } };
-        if membership::change(&node, Principal::Human("nemesis".into()), request).await.is_ok() {
+        let request = MemberRequest {
+            request_id: format!("hand-over-{number}").into(),
+            change: MemberChange::Transfer { to: None },
+        };
+        if membership::change(&node, Principal::Human("nemesis".into()), request)
+            .await
+            .is_ok()
+        {
             world::count_event(SimEvent::HandedOver);
         }
     });
@@ -277,7 +352,9 @@ fn transfer_leadership(world: &Arc<World>, number: u32) {
 /// The leader always stays a member: after a leader has left its group, assertions in openraft
 /// block the next change. To remove a leader, transfer the leadership first.
 fn change_members(world: &Arc<World>, members: Vec<u64>) {
-    let Some(node) = world.leader().and_then(|id| world.running(id)) else { return };
+    let Some(node) = world.leader().and_then(|id| world.running(id)) else {
+        return;
+    };
     world.trace(format_args!("changing members to {members:?}"));
     executor::spawn_for(node.id, async move {
         let mut members: BTreeSet<u64> = members.into_iter().collect();
@@ -286,7 +363,12 @@ fn change_members(world: &Arc<World>, members: Vec<u64>) {
             members.retain(|id| Some(*id) != other);
         }
         for id in &members {
-            if node.raft.add_learner(*id, BasicNode::new(format!("n{id}")), false).await.is_err() {
+            if node
+                .raft
+                .add_learner(*id, BasicNode::new(format!("n{id}")), false)
+                .await
+                .is_err()
+            {
                 return;
             }
         }

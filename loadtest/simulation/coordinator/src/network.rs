@@ -8,7 +8,10 @@ use crate::world::World;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::TransferLeaderResponse;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
+};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::{BasicNode, OptionalSend};
 use picket_coordinator::api::error::Problem;
@@ -81,19 +84,34 @@ impl Network {
     /// Creates a healthy network.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self { rng: ChaCha8Rng::seed_from_u64(seed), conditions: Conditions::healthy(), sent: 0, arrived: BTreeMap::new() }
+        Self {
+            rng: ChaCha8Rng::seed_from_u64(seed),
+            conditions: Conditions::healthy(),
+            sent: 0,
+            arrived: BTreeMap::new(),
+        }
     }
 
     /// Draws a delay in microseconds for each copy of a message, or `None` if the copy is lost.
     fn draw_delays(&mut self) -> Vec<Option<u64>> {
         let conditions = &self.conditions;
-        let copies = if self.rng.random_range(0..100) < conditions.twice_percent { 2 } else { 1 };
+        let copies = if self.rng.random_range(0..100) < conditions.twice_percent {
+            2
+        } else {
+            1
+        };
         (0..copies)
             .map(|_| {
                 let late = self.rng.random_range(0..100) < conditions.late_percent;
                 let lost = self.rng.random_range(0..100) < conditions.loss_percent;
-                let delay = self.rng.random_range(conditions.delay_us_min..=conditions.delay_us_max.max(conditions.delay_us_min));
-                let more = if late { self.rng.random_range(0..=conditions.late_ms_max) * 1_000 } else { 0 };
+                let delay = self.rng.random_range(
+                    conditions.delay_us_min..=conditions.delay_us_max.max(conditions.delay_us_min),
+                );
+                let more = if late {
+                    self.rng.random_range(0..=conditions.late_ms_max) * 1_000
+                } else {
+                    0
+                };
                 (!lost).then_some(delay + more)
             })
             .collect()
@@ -107,7 +125,11 @@ impl Network {
     /// before it, or an error if the link is cut.
     fn arrives(&mut self, from: Endpoint, to: Endpoint, number: u64) -> Result<bool, SimEvent> {
         if !self.passes(from, to) {
-            return Err(if self.passes(to, from) { SimEvent::CutOneWay } else { SimEvent::CutBothWays });
+            return Err(if self.passes(to, from) {
+                SimEvent::CutOneWay
+            } else {
+                SimEvent::CutBothWays
+            });
         }
         let newest = self.arrived.entry((from, to)).or_default();
         let overtaken = number < *newest;
@@ -167,7 +189,12 @@ where
             world.history().count_event(SimEvent::MessageLost);
             continue;
         };
-        let (world, reply, request, handle) = (world.clone(), reply.clone(), request.clone(), handle.clone());
+        let (world, reply, request, handle) = (
+            world.clone(),
+            reply.clone(),
+            request.clone(),
+            handle.clone(),
+        );
         executor::spawn_for(WORLD, async move {
             executor::sleep_us(delay_us).await;
             let arrived = world.network().arrives(from, to, number);
@@ -238,7 +265,16 @@ impl SimPeers {
 impl PeerCalls for SimPeers {
     async fn read_index(&self, leader: u64, timeout: Duration) -> Result<ReadIndex, Problem> {
         let handle = |node: Arc<Node>, ()| async move { reads::read_index(&node, "read").await };
-        let answer = call(&self.world, self.me, leader, "read-index", (), timeout, handle).await;
+        let answer = call(
+            &self.world,
+            self.me,
+            leader,
+            "read-index",
+            (),
+            timeout,
+            handle,
+        )
+        .await;
         answer.unwrap_or_else(|e| Err(Problem::unavailable("read", e.to_string())))
     }
 
@@ -250,14 +286,38 @@ impl PeerCalls for SimPeers {
 
     async fn rule_level(&self, node: u64, timeout: Duration) -> Result<RuleLevel, Problem> {
         let handle = |_: Arc<Node>, ()| async move { RuleLevel::NEWEST };
-        let answer = call(&self.world, self.me, node, "rule-level", (), timeout, handle).await;
+        let answer = call(
+            &self.world,
+            self.me,
+            node,
+            "rule-level",
+            (),
+            timeout,
+            handle,
+        )
+        .await;
         answer.map_err(|e| Problem::unavailable("rule level", e.to_string()))
     }
 
-    async fn forward(&self, leader: u64, command: &ForwardedCommand, timeout: Duration) -> Result<Answer, Problem> {
-        let handle =
-            |node: Arc<Node>, command: ForwardedCommand| async move { writes::propose(&node, command.principal, command.encoded).await };
-        let answer = call(&self.world, self.me, leader, "forward", command.clone(), timeout, handle).await;
+    async fn forward(
+        &self,
+        leader: u64,
+        command: &ForwardedCommand,
+        timeout: Duration,
+    ) -> Result<Answer, Problem> {
+        let handle = |node: Arc<Node>, command: ForwardedCommand| async move {
+            writes::propose(&node, command.principal, command.encoded).await
+        };
+        let answer = call(
+            &self.world,
+            self.me,
+            leader,
+            "forward",
+            command.clone(),
+            timeout,
+            handle,
+        )
+        .await;
         answer.unwrap_or_else(|e| Err(Problem::unavailable("submit", e.to_string())))
     }
 }
@@ -272,7 +332,10 @@ impl RaftNetworkFactory<SimConfig> for SimPeers {
     type Network = Peer;
 
     async fn new_client(&mut self, target: u64, _node: &BasicNode) -> Peer {
-        Peer { target, from: self.clone() }
+        Peer {
+            target,
+            from: self.clone(),
+        }
     }
 }
 
@@ -290,11 +353,23 @@ impl Peer {
         E: std::error::Error + Send + 'static,
         F: Future<Output = Result<A, E>> + Send + 'static,
     {
-        match call(&self.from.world, self.from.me, self.target, name, request, option.hard_ttl(), handle).await {
+        match call(
+            &self.from.world,
+            self.from.me,
+            self.target,
+            name,
+            request,
+            option.hard_ttl(),
+            handle,
+        )
+        .await
+        {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => Err(RPCError::Network(NetworkError::new(&error))),
             // openraft backs off before it retries an unreachable node.
-            Err(error @ CallFailed::Refused) => Err(RPCError::Unreachable(Unreachable::new(&error))),
+            Err(error @ CallFailed::Refused) => {
+                Err(RPCError::Unreachable(Unreachable::new(&error)))
+            }
             Err(error) => Err(RPCError::Network(NetworkError::new(&error))),
         }
     }
@@ -308,15 +383,32 @@ impl RaftNetworkV2<SimConfig> for Peer {
         rpc: AppendEntriesRequest<SimConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<SimConfig>, RPCError<SimConfig>> {
-        self.rpc("append", rpc, &option, |node, rpc| async move { node.raft.append_entries(rpc).await }).await
+        self.rpc("append", rpc, &option, |node, rpc| async move {
+            node.raft.append_entries(rpc).await
+        })
+        .await
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<SimConfig>, option: RPCOption) -> Result<VoteResponse<SimConfig>, RPCError<SimConfig>> {
-        self.rpc("vote", rpc, &option, |node, rpc| async move { node.raft.vote(rpc).await }).await
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<SimConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<SimConfig>, RPCError<SimConfig>> {
+        self.rpc("vote", rpc, &option, |node, rpc| async move {
+            node.raft.vote(rpc).await
+        })
+        .await
     }
 
-    async fn pre_vote(&mut self, rpc: VoteRequest<SimConfig>, option: RPCOption) -> Result<VoteResponse<SimConfig>, RPCError<SimConfig>> {
-        self.rpc("pre-vote", rpc, &option, |node, rpc| async move { node.raft.pre_vote(rpc).await }).await
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<SimConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<SimConfig>, RPCError<SimConfig>> {
+        self.rpc("pre-vote", rpc, &option, |node, rpc| async move {
+            node.raft.pre_vote(rpc).await
+        })
+        .await
     }
 
     async fn transfer_leader(
@@ -324,7 +416,10 @@ impl RaftNetworkV2<SimConfig> for Peer {
         rpc: TransferLeaderRequest<SimConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<SimConfig>, RPCError<SimConfig>> {
-        self.rpc("transfer", rpc, &option, |node, rpc| async move { node.raft.handle_transfer_leader(rpc).await }).await
+        self.rpc("transfer", rpc, &option, |node, rpc| async move {
+            node.raft.handle_transfer_leader(rpc).await
+        })
+        .await
     }
 
     async fn full_snapshot(
@@ -334,9 +429,16 @@ impl RaftNetworkV2<SimConfig> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<SimConfig>, StreamingError<SimConfig>> {
-        let sending = self.rpc("snapshot", (vote, snapshot.meta, snapshot.snapshot), &option, |node, (vote, meta, snapshot)| async move {
-            node.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await
-        });
+        let sending = self.rpc(
+            "snapshot",
+            (vote, snapshot.meta, snapshot.snapshot),
+            &option,
+            |node, (vote, meta, snapshot)| async move {
+                node.raft
+                    .install_full_snapshot(vote, Snapshot { meta, snapshot })
+                    .await
+            },
+        );
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),

@@ -28,7 +28,12 @@ impl Default for Options {
             nodes: 3,
             voters: 3,
             settings: settings(),
-            timers: RaftTimers { snapshot_timeout_ms: 1_000, snapshot_every: 60, entries_kept: 20, ..RaftTimers::default() },
+            timers: RaftTimers {
+                snapshot_timeout_ms: 1_000,
+                snapshot_every: 60,
+                entries_kept: 20,
+                ..RaftTimers::default()
+            },
             segment_bytes: 8 << 10,
             chaos_ms: 25_000,
             fault_gap_ms: 0,
@@ -49,8 +54,17 @@ impl Options {
         };
         let snapshot_every = [40, 80, 160, 5_000][(seed / 5 % 4) as usize];
         let options = Self::default();
-        let timers = RaftTimers { snapshot_every, entries_kept: snapshot_every / 4, ..options.timers };
-        Self { nodes, voters, timers, ..options }
+        let timers = RaftTimers {
+            snapshot_every,
+            entries_kept: snapshot_every / 4,
+            ..options.timers
+        };
+        Self {
+            nodes,
+            voters,
+            timers,
+            ..options
+        }
     }
 }
 

@@ -42,8 +42,8 @@ pub struct Outcome {
 
 /// The callers of the coordinator in a run, and additional checks at its end.
 pub trait Workload {
-    /// Starts all callers. Each one must be registered with [`World::spawn_caller`], so that the run knows
-    /// when all have finished.
+    /// Starts all callers. Each one must be registered with [`World::spawn_caller`], so that the
+    /// run knows when all have finished.
     fn start(&self, world: &Arc<World>, seed: u64);
     /// Checks the result of a completed run.
     fn check(&self, history: &mut History, world: &World);
@@ -73,7 +73,12 @@ pub fn run_seed(seed: u64, options: &Options, keep_trace: bool) -> Outcome {
 
 /// Runs one seed with the given callers.
 #[must_use]
-pub fn run_seed_with(workload: Arc<dyn Workload + Send + Sync>, seed: u64, options: &Options, keep_trace: bool) -> Outcome {
+pub fn run_seed_with(
+    workload: Arc<dyn Workload + Send + Sync>,
+    seed: u64,
+    options: &Options,
+    keep_trace: bool,
+) -> Outcome {
     let world = World::new(seed, options.clone(), keep_trace);
     let steps = Arc::new(std::sync::atomic::AtomicU64::new(0));
     let counted = steps.clone();
@@ -89,8 +94,13 @@ pub fn run_seed_with(workload: Arc<dyn Workload + Send + Sync>, seed: u64, optio
     let (mut history, trace) = world.take();
     match ran {
         Ok(Ok(())) => {}
-        Ok(Err(Stuck::Deadlock)) => history.add_finding(Kind::Liveness, "deadlock: no task can run"),
-        Ok(Err(Stuck::Spinning)) => history.add_finding(Kind::Liveness, format!("the run did not finish within {POLLS_MAX} polls")),
+        Ok(Err(Stuck::Deadlock)) => {
+            history.add_finding(Kind::Liveness, "deadlock: no task can run")
+        }
+        Ok(Err(Stuck::Spinning)) => history.add_finding(
+            Kind::Liveness,
+            format!("the run did not finish within {POLLS_MAX} polls"),
+        ),
         Err(panic) => {
             executor::abandon();
             history.add_finding(Kind::Panic, panic_text(&*panic));
@@ -113,7 +123,10 @@ pub fn run_seed_with(workload: Arc<dyn Workload + Send + Sync>, seed: u64, optio
 }
 
 fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
+    let text = panic
+        .downcast_ref::<String>()
+        .map(String::as_str)
+        .or_else(|| panic.downcast_ref::<&str>().copied());
     text.unwrap_or("a panic without a message").to_owned()
 }
 
@@ -136,7 +149,11 @@ async fn simulate(world: &Arc<World>, workload: &(dyn Workload + Send + Sync), s
     if world.active_callers() > 0 {
         world.history().add_finding(
             Kind::Liveness,
-            format!("{} callers are still waiting {} ms after they were asked to shut down", world.active_callers(), world.options.heal_ms),
+            format!(
+                "{} callers are still waiting {} ms after they were asked to shut down",
+                world.active_callers(),
+                world.options.heal_ms
+            ),
         );
         return;
     }
@@ -147,7 +164,11 @@ async fn simulate(world: &Arc<World>, workload: &(dyn Workload + Send + Sync), s
 /// enabled before any other call.
 async fn raise_rules(world: &Arc<World>, seed: u64) {
     let mut client = Client::new(world, Principal::Node(1), "rules", seed);
-    client.submit(Command::RaiseRules { level: RuleLevel::NEWEST.0 }).await;
+    client
+        .submit(Command::RaiseRules {
+            level: RuleLevel::NEWEST.0,
+        })
+        .await;
 }
 
 /// Checks that every node answers a new command and a new read, and that all
@@ -157,28 +178,50 @@ async fn probe(world: &Arc<World>, seed: u64) {
     for id in world.ids() {
         client.prefer(id);
         let scope = Scope::External("probe".into(), id.to_string());
-        client.submit(Command::AcquireLease { scopes: vec![scope], ttl_ms: 1_000 }).await;
+        client
+            .submit(Command::AcquireLease {
+                scopes: vec![scope],
+                ttl_ms: 1_000,
+            })
+            .await;
         let _ = client.status().await;
     }
     // Followers learn about the last commit with the next heartbeat.
     executor::sleep_ms(1_000).await;
     let mut ends = Vec::new();
     for id in world.ids() {
-        let Some(node) = world.running(id) else { continue };
-        let (last, digest) = node.machine.read_at(|state, last| (last.map(|l| l.index), crate::history::digest_of(state)));
+        let Some(node) = world.running(id) else {
+            continue;
+        };
+        let (last, digest) = node
+            .machine
+            .read_at(|state, last| (last.map(|l| l.index), crate::history::digest_of(state)));
         ends.push((id, last, digest));
     }
-    let members: Vec<u64> = world.leader().and_then(|id| world.running(id)).map(|n| n.raft.voter_ids().collect()).unwrap_or_default();
+    let members: Vec<u64> = world
+        .leader()
+        .and_then(|id| world.running(id))
+        .map(|n| n.raft.voter_ids().collect())
+        .unwrap_or_default();
     if members.is_empty() {
-        world.history().add_finding(Kind::Liveness, "there is no leader in the end");
+        world
+            .history()
+            .add_finding(Kind::Liveness, "there is no leader in the end");
     }
-    let newest = ends.iter().filter_map(|(_, last, _)| *last).max().unwrap_or(0);
+    let newest = ends
+        .iter()
+        .filter_map(|(_, last, _)| *last)
+        .max()
+        .unwrap_or(0);
     for (id, last, digest) in &ends {
         let index = last.unwrap_or(0);
         // The leader commits ticks in the meantime, so a small lag is normal. Nodes that are not
         // members receive nothing.
         if newest - index > 8 && members.contains(id) {
-            world.history().add_finding(Kind::Liveness, format!("node {id} is at entry {index} when another is at {newest}"));
+            world.history().add_finding(
+                Kind::Liveness,
+                format!("node {id} is at entry {index} when another is at {newest}"),
+            );
         }
         // A spare node that never became a member has applied nothing.
         if let Some(index) = last {

@@ -145,12 +145,24 @@ impl AsyncRuntime for SimRuntime {
         executor::sleep_until_ns(deadline.0)
     }
 
-    fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Timeout<F> {
-        Timeout { work: Box::pin(future), sleep: Self::sleep(duration) }
+    fn timeout<R, F: Future<Output = R> + OptionalSend>(
+        duration: Duration,
+        future: F,
+    ) -> Timeout<F> {
+        Timeout {
+            work: Box::pin(future),
+            sleep: Self::sleep(duration),
+        }
     }
 
-    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: VirtualInstant, future: F) -> Timeout<F> {
-        Timeout { work: Box::pin(future), sleep: Self::sleep_until(deadline) }
+    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
+        deadline: VirtualInstant,
+        future: F,
+    ) -> Timeout<F> {
+        Timeout {
+            work: Box::pin(future),
+            sleep: Self::sleep_until(deadline),
+        }
     }
 
     fn is_panic(_: &Killed) -> bool {

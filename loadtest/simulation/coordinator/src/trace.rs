@@ -17,7 +17,10 @@ impl Trace {
     /// The digest is always computed; the text is kept only if `keep` is true.
     #[must_use]
     pub fn new(keep: bool) -> Self {
-        Self { keep, ..Self::default() }
+        Self {
+            keep,
+            ..Self::default()
+        }
     }
 
     /// Adds a line with the virtual time and the number of polls so far. The polls make the trace
@@ -25,7 +28,12 @@ impl Trace {
     pub fn line(&mut self, what: std::fmt::Arguments<'_>) {
         let mut line = String::with_capacity(80);
         // Writing to a string cannot fail.
-        let _ = writeln!(line, "{:>9} {:>7} {what}", executor::now_ns() / 1_000 - 3_600_000_000, executor::polls());
+        let _ = writeln!(
+            line,
+            "{:>9} {:>7} {what}",
+            executor::now_ns() / 1_000 - 3_600_000_000,
+            executor::polls()
+        );
         self.digest.write(line.as_bytes());
         self.lines += 1;
         if self.keep {

@@ -135,14 +135,20 @@ impl World {
     /// Drops the nodes at the end of a run. The nodes and the world refer to each other, so their
     /// memory would leak otherwise.
     pub fn drop_nodes(&self) {
-        let nodes: Vec<_> = lock(&self.machines).values_mut().filter_map(|machine| machine.node.take()).collect();
+        let nodes: Vec<_> = lock(&self.machines)
+            .values_mut()
+            .filter_map(|machine| machine.node.take())
+            .collect();
         // Drop them without holding the lock, because this wakes other tasks.
         drop(nodes);
     }
 
     /// Takes the record of the run.
     pub fn take(&self) -> (History, Trace) {
-        (std::mem::take(&mut *self.history()), std::mem::take(&mut *lock(&self.trace)))
+        (
+            std::mem::take(&mut *self.history()),
+            std::mem::take(&mut *lock(&self.trace)),
+        )
     }
 
     /// Adds a line to the trace.
@@ -195,7 +201,9 @@ impl World {
 
     /// Sets the offset of a machine's wall clock.
     pub fn set_clock_offset(&self, id: u64, offset_ms: i64) {
-        let before = lock(&self.machines).get(&id).map(|machine| machine.clock_offset_ms.swap(offset_ms, Ordering::Relaxed));
+        let before = lock(&self.machines)
+            .get(&id)
+            .map(|machine| machine.clock_offset_ms.swap(offset_ms, Ordering::Relaxed));
         match before {
             Some(before) if offset_ms > before => self.history().count_event(SimEvent::ClockAhead),
             Some(before) if offset_ms < before => self.history().count_event(SimEvent::ClockBack),
@@ -212,19 +220,30 @@ impl World {
     /// Returns the running node that considers itself leader in the highest term.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
-        let nodes: Vec<_> = lock(&self.machines).values().filter_map(|m| m.node.clone()).collect();
+        let nodes: Vec<_> = lock(&self.machines)
+            .values()
+            .filter_map(|m| m.node.clone())
+            .collect();
         let leading = nodes.iter().filter(|n| n.raft.is_leader());
-        leading.max_by_key(|n| n.raft.metrics().borrow_watched().current_term).map(|n| n.id)
+        leading
+            .max_by_key(|n| n.raft.metrics().borrow_watched().current_term)
+            .map(|n| n.id)
     }
 
     /// Starts a process on a machine that has none.
     pub fn start(self: &Arc<Self>, id: u64) {
         let (disk, offset, incarnation) = {
             let mut machines = lock(&self.machines);
-            let Some(machine) = machines.get_mut(&id).filter(|m| !m.up) else { return };
+            let Some(machine) = machines.get_mut(&id).filter(|m| !m.up) else {
+                return;
+            };
             machine.up = true;
             machine.incarnations += 1;
-            (machine.machine_disk.mount(), machine.clock_offset_ms.clone(), machine.incarnations)
+            (
+                machine.machine_disk.mount(),
+                machine.clock_offset_ms.clone(),
+                machine.incarnations,
+            )
         };
         self.trace(format_args!("{id} starts, incarnation {incarnation}"));
         let world = self.clone();
@@ -248,18 +267,43 @@ impl World {
         let log = DiskLog::open_on(disk.clone(), dir, self.options.segment_bytes).await?;
         let machine = Machine::open_on(disk, dir, self.options.settings.clone()).await?;
         let peers = SimPeers::new(id, self.clone());
-        let config = self.options.timers.raft_config().map_err(|e| StartError::Raft(e.to_string()))?;
-        let raft = openraft::Raft::new(id, Arc::new(config), peers.clone(), log, machine.clone()).await;
+        let config = self
+            .options
+            .timers
+            .raft_config()
+            .map_err(|e| StartError::Raft(e.to_string()))?;
+        let raft =
+            openraft::Raft::new(id, Arc::new(config), peers.clone(), log, machine.clone()).await;
         let raft = raft.map_err(|e| StartError::Raft(e.to_string()))?;
         let clock = Arc::new(move || Self::wall().plus_ms(offset.load(Ordering::Relaxed)));
-        let node = Arc::new(Node::new(id, raft.clone(), machine, peers, self.key.clone(), "simulated".to_owned(), clock));
-        executor::spawn_for(id, ticks::propose_ticks(node.clone(), self.options.timers.tick_ms, format!("tick-{id}-{incarnation}")));
-        executor::spawn_for(id, rule_level::raise_when_supported(node.clone(), format!("rules-{id}-{incarnation}")));
+        let node = Arc::new(Node::new(
+            id,
+            raft.clone(),
+            machine,
+            peers,
+            self.key.clone(),
+            "simulated".to_owned(),
+            clock,
+        ));
+        executor::spawn_for(
+            id,
+            ticks::propose_ticks(
+                node.clone(),
+                self.options.timers.tick_ms,
+                format!("tick-{id}-{incarnation}"),
+            ),
+        );
+        executor::spawn_for(
+            id,
+            rule_level::raise_when_supported(node.clone(), format!("rules-{id}-{incarnation}")),
+        );
         if let Some(machine) = lock(&self.machines).get_mut(&id) {
             machine.node = Some(node);
         }
         if id == 1 {
-            let members: BTreeMap<u64, BasicNode> = (1..=self.options.voters).map(|id| (id, BasicNode::new(format!("n{id}")))).collect();
+            let members: BTreeMap<u64, BasicNode> = (1..=self.options.voters)
+                .map(|id| (id, BasicNode::new(format!("n{id}"))))
+                .collect();
             match raft.initialize(members).await {
                 Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
                 Err(error) => return Err(StartError::Raft(error.to_string())),
@@ -283,16 +327,27 @@ impl World {
     pub fn kill(&self, id: u64, power: bool) {
         {
             let mut machines = lock(&self.machines);
-            let Some(machine) = machines.get_mut(&id).filter(|m| m.up) else { return };
+            let Some(machine) = machines.get_mut(&id).filter(|m| m.up) else {
+                return;
+            };
             machine.up = false;
             machine.machine_disk.crash(power);
         }
-        self.history().count_event(if power { SimEvent::PowerLost } else { SimEvent::ProcessKilled });
-        self.trace(format_args!("{id} dies{}", if power { " of a power failure" } else { "" }));
+        self.history().count_event(if power {
+            SimEvent::PowerLost
+        } else {
+            SimEvent::ProcessKilled
+        });
+        self.trace(format_args!(
+            "{id} dies{}",
+            if power { " of a power failure" } else { "" }
+        ));
         executor::kill(id);
         // Drop the node after its tasks and without holding the lock, because
         // this wakes other tasks.
-        let node = lock(&self.machines).get_mut(&id).and_then(|m| m.node.take());
+        let node = lock(&self.machines)
+            .get_mut(&id)
+            .and_then(|m| m.node.take());
         drop(node);
         self.history().died(id);
     }
@@ -300,7 +355,8 @@ impl World {
     /// Returns true if the node's Raft stopped by itself because its disk failed.
     #[must_use]
     pub fn has_failed(&self, id: u64) -> bool {
-        self.running(id).is_some_and(|node| node.raft.metrics().borrow_watched().running_state.is_err())
+        self.running(id)
+            .is_some_and(|node| node.raft.metrics().borrow_watched().running_state.is_err())
     }
 }
 

@@ -11,7 +11,11 @@ const SEEDS_MAX: u64 = 200;
 
 /// The state machine's faults that this simulation finds quickly. The state machine's
 /// own tests find all of them.
-const RULES: [rule::Fault; 3] = [rule::Fault::ConsentWithoutStopEpoch, rule::Fault::FenceNotAwaited, rule::Fault::GuardIgnored];
+const RULES: [rule::Fault; 3] = [
+    rule::Fault::ConsentWithoutStopEpoch,
+    rule::Fault::FenceNotAwaited,
+    rule::Fault::GuardIgnored,
+];
 
 /// The crate that contains the fault.
 #[derive(Clone, Copy)]
@@ -31,7 +35,11 @@ impl fmt::Display for PlantedFault {
 
 impl PlantedFault {
     fn all() -> Vec<Self> {
-        node::Fault::ALL.into_iter().map(Self::Node).chain(RULES.into_iter().map(Self::Rule)).collect()
+        node::Fault::ALL
+            .into_iter()
+            .map(Self::Node)
+            .chain(RULES.into_iter().map(Self::Rule))
+            .collect()
     }
 
     fn plant(self) {
@@ -61,7 +69,10 @@ fn every_planted_fault_is_found() {
     let mut missed = Vec::new();
     // Faults are planted per thread, so several can be tested at once.
     std::thread::scope(|scope| {
-        let searches: Vec<_> = all.iter().map(|planted| (planted, scope.spawn(|| find_seed(*planted)))).collect();
+        let searches: Vec<_> = all
+            .iter()
+            .map(|planted| (planted, scope.spawn(|| find_seed(*planted))))
+            .collect();
         for (planted, search) in searches {
             match search.join().unwrap() {
                 Some((seeds, what)) => println!("{planted}: found within {seeds} seeds: {what}"),
@@ -69,7 +80,11 @@ fn every_planted_fault_is_found() {
             }
         }
     });
-    assert_eq!(missed, Vec::<String>::new(), "not found within {SEEDS_MAX} seeds");
+    assert_eq!(
+        missed,
+        Vec::<String>::new(),
+        "not found within {SEEDS_MAX} seeds"
+    );
 }
 
 #[test]

@@ -4,25 +4,36 @@ use picket_coordinator_simulation::{Options, Outcome, Summary, run_seed, run_see
 use rand::{RngExt as _, SeedableRng as _};
 use std::hash::{BuildHasher as _, RandomState};
 
-/// These seeds cover every set-up, and within them each planted fault is found (`planted_faults.rs`),
-/// so a similar bug fails this test reliably. The meaning of a seed changes whenever the
-/// simulation draws random numbers differently. Therefore every bug that a seed has found
-/// also has a test of its own.
+/// These seeds cover every set-up, and within them each planted fault is found
+/// (`planted_faults.rs`), so a similar bug fails this test reliably. The meaning of a seed changes
+/// whenever the simulation draws random numbers differently. Therefore every bug that a seed has
+/// found also has a test of its own.
 const REGRESSIONS: std::ops::RangeInclusive<u64> = 1..=150;
 /// Number of random seeds per run.
 const RANDOM_SEEDS: u64 = 200;
 
 fn print_findings(outcome: &Outcome) {
     for finding in &outcome.findings {
-        println!("seed {}: {}", outcome.seed, finding.to_string().chars().take(1_000).collect::<String>());
+        println!(
+            "seed {}: {}",
+            outcome.seed,
+            finding.to_string().chars().take(1_000).collect::<String>()
+        );
     }
 }
 
 fn run(seeds: &[u64]) -> Summary {
     let summary = run_seeds(seeds, Options::for_seed, print_findings);
     println!("{}", serde_json::to_string(&summary).unwrap());
-    assert_eq!(summary.failed_seeds, Vec::<u64>::new(), "to reproduce: picket sim coordinator --seeds 1 --from SEED --trace FILE");
-    assert!(summary.entries > 100 * summary.seeds, "the logs are too short to show anything: {summary:?}");
+    assert_eq!(
+        summary.failed_seeds,
+        Vec::<u64>::new(),
+        "to reproduce: picket sim coordinator --seeds 1 --from SEED --trace FILE"
+    );
+    assert!(
+        summary.entries > 100 * summary.seeds,
+        "the logs are too short to show anything: {summary:?}"
+    );
     summary
 }
 
@@ -30,15 +41,27 @@ fn run(seeds: &[u64]) -> Summary {
 #[test]
 fn fixed_seeds_pass_and_cover_every_fault() {
     let summary = run(&REGRESSIONS.collect::<Vec<_>>());
-    let missing: Vec<_> = summary.happened.iter().filter(|(_, count)| **count == 0).collect();
-    assert_eq!(missing, vec![], "these never happened: {:?}", summary.happened);
+    let missing: Vec<_> = summary
+        .happened
+        .iter()
+        .filter(|(_, count)| **count == 0)
+        .collect();
+    assert_eq!(
+        missing,
+        vec![],
+        "these never happened: {:?}",
+        summary.happened
+    );
 }
 
 /// Scripts read these keys from `picket sim coordinator --json`.
 #[test]
 fn summary_has_stable_json_keys() {
     let json = serde_json::to_value(run_seeds(&[], Options::for_seed, print_findings)).unwrap();
-    assert!(json["seeds"].is_u64() && json["steps"].is_u64() && json["failed_seeds"].is_array(), "{json}");
+    assert!(
+        json["seeds"].is_u64() && json["steps"].is_u64() && json["failed_seeds"].is_array(),
+        "{json}"
+    );
     let violations = json["violations"].as_object().unwrap();
     let expected: Vec<_> = (1..=13).map(|n| format!("I{n}")).collect();
     let mut named: Vec<_> = violations.keys().cloned().collect();
@@ -54,7 +77,8 @@ fn random_seeds_pass() {
     let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEEDS);
     // The only random number that a replay does not repeat. It selects the seeds, and
     // failing seeds are printed.
-    let drawn = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0)).random_range(0..1 << 40);
+    let drawn = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0))
+        .random_range(0..1 << 40);
     let from = chosen("PICKET_SIM_FROM").unwrap_or(drawn);
     println!("{count} seeds from {from}");
     if let Ok(path) = std::env::var("PICKET_SIM_TRACE") {

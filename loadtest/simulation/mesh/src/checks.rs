@@ -24,8 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-/// Right after a write, the signals show only the change itself (docs/protocol.md, "Grading"). A recovery
-/// cannot be confirmed before this time has passed.
+/// Right after a write, the signals show only the change itself (docs/protocol.md, "Grading"). A
+/// recovery cannot be confirmed before this time has passed.
 const WATCHED_MS_MIN: u64 = 15_000;
 /// Tolerance after a deadline until the coordinator reacts, because it uses the replicated clock.
 const SLACK_MS: i64 = 15_000;
@@ -35,7 +35,12 @@ fn broken(invariant: Invariant, why: String) -> Finding {
 }
 
 /// Returns all violations.
-pub fn check(history: &mut History, options: &Options, site: &Site, landed: &[LandedWrite]) -> Vec<Finding> {
+pub fn check(
+    history: &mut History,
+    options: &Options,
+    site: &Site,
+    landed: &[LandedWrite],
+) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut state = State::new(options.settings.clone());
     let mut collided = 0;
@@ -44,60 +49,119 @@ pub fn check(history: &mut History, options: &Options, site: &Site, landed: &[La
         if let Some(members) = &applied.members {
             state.set_members(members.clone());
         }
-        let Some((attributed, at)) = &applied.attributed else { continue };
+        let Some((attributed, at)) = &applied.attributed else {
+            continue;
+        };
         collided += u64::from(collides(&state, attributed));
         let watched_ms = observation_time(&state, attributed, history, landed);
         let response = apply(&mut state, attributed, *at);
-        if let (Command::Approve { entry, .. }, Reply::Done) = (&attributed.request.command, &response.answer) {
+        if let (Command::Approve { entry, .. }, Reply::Done) =
+            (&attributed.request.command, &response.answer)
+        {
             approved.insert(entry.clone());
         }
         if let (Some((entry, ms)), Reply::Done) = (watched_ms, &response.answer)
             && ms < WATCHED_MS_MIN
         {
-            found.push(broken(Invariant::I10, format!("{entry} was graded as recovered only {ms} ms after it took effect")));
+            found.push(broken(
+                Invariant::I10,
+                format!("{entry} was graded as recovered only {ms} ms after it took effect"),
+            ));
         }
     }
     for _ in 0..collided {
         history.count_event(SimEvent::AgentsCollided);
     }
     found.extend(check_observers_settle(history));
-    let ledger: BTreeMap<EntryId, LedgerEntry> = state.entries(usize::MAX).into_iter().map(|e| (e.id.clone(), e)).collect();
-    for _ in ledger.values().filter(|e| e.state == EntryState::RolledBack) {
+    let ledger: BTreeMap<EntryId, LedgerEntry> = state
+        .entries(usize::MAX)
+        .into_iter()
+        .map(|e| (e.id.clone(), e))
+        .collect();
+    for _ in ledger
+        .values()
+        .filter(|e| e.state == EntryState::RolledBack)
+    {
         history.count_event(SimEvent::ActUndone);
     }
-    let records: Vec<AuditRecord> = site.machines.iter().flat_map(|machine| verified_records(machine, &mut found)).collect();
+    let records: Vec<AuditRecord> = site
+        .machines
+        .iter()
+        .flat_map(|machine| verified_records(machine, &mut found))
+        .collect();
     found.extend(check_writes(&ledger, &records, site));
-    found.extend(site.writes().iter().filter_map(|write| check_unapproved_write(write, ledger.get(&write.entry)?, site, &approved)));
-    found.extend(ledger.values().filter_map(|entry| check_regression(entry, &ledger)));
-    found.extend(ledger.values().filter_map(|entry| check_deadline(entry, state.now(), &options.settings)));
+    found.extend(site.writes().iter().filter_map(|write| {
+        check_unapproved_write(write, ledger.get(&write.entry)?, site, &approved)
+    }));
+    found.extend(
+        ledger
+            .values()
+            .filter_map(|entry| check_regression(entry, &ledger)),
+    );
+    found.extend(
+        ledger
+            .values()
+            .filter_map(|entry| check_deadline(entry, state.now(), &options.settings)),
+    );
     found
 }
 
 /// Checks that two observers of one cluster stop deposing each other once the faults have ended.
 fn check_observers_settle(history: &History) -> Option<Finding> {
     let settled_ms = history.healed_ms? + 30_000;
-    let took_over = history.calls.iter().filter(|call| call.began_ms >= settled_ms).filter(|call| match &call.asked {
-        CallRequest::Submit { principal: Principal::Observer(_), request_id } => request_id.as_str().starts_with("register-"),
-        _ => false,
-    });
+    let took_over = history
+        .calls
+        .iter()
+        .filter(|call| call.began_ms >= settled_ms)
+        .filter(|call| match &call.asked {
+            CallRequest::Submit {
+                principal: Principal::Observer(_),
+                request_id,
+            } => request_id.as_str().starts_with("register-"),
+            _ => false,
+        });
     let times = took_over.count();
-    (times > 0).then(|| Finding::new(Kind::Liveness, format!("observers took over {times} times after all faults were healed")))
+    (times > 0).then(|| {
+        Finding::new(
+            Kind::Liveness,
+            format!("observers took over {times} times after all faults were healed"),
+        )
+    })
 }
 
 /// Returns true if an action of another agent on the same service is in progress.
 fn collides(state: &State, attributed: &Attributed) -> bool {
-    let (Command::Propose { proposal } | Command::ProposeRuled { proposal, .. }) = &attributed.request.command else { return false };
+    let (Command::Propose { proposal } | Command::ProposeRuled { proposal, .. }) =
+        &attributed.request.command
+    else {
+        return false;
+    };
     let service = &proposal.action.service;
-    state.entries(0).iter().any(|e| e.proposal.agent != proposal.agent && e.work.action().service == *service && !e.is_over())
+    state.entries(0).iter().any(|e| {
+        e.proposal.agent != proposal.agent && e.work.action().service == *service && !e.is_over()
+    })
 }
 
 /// Returns how long an action was observed before it was graded as recovered. This uses the true
 /// time, because the coordinator's clock may have stood still.
-fn observation_time(state: &State, attributed: &Attributed, history: &History, landed: &[LandedWrite]) -> Option<(EntryId, u64)> {
-    let Command::Grade { entry, outcome: Outcome::Recovered { .. }, .. } = &attributed.request.command else { return None };
-    state.entry(entry).filter(|e| e.state == EntryState::Observing)?;
-    let is_it =
-        |call: &&Call| matches!(&call.asked, CallRequest::Submit { request_id, .. } if *request_id == attributed.request.request_id);
+fn observation_time(
+    state: &State,
+    attributed: &Attributed,
+    history: &History,
+    landed: &[LandedWrite],
+) -> Option<(EntryId, u64)> {
+    let Command::Grade {
+        entry,
+        outcome: Outcome::Recovered { .. },
+        ..
+    } = &attributed.request.command
+    else {
+        return None;
+    };
+    state
+        .entry(entry)
+        .filter(|e| e.state == EntryState::Observing)?;
+    let is_it = |call: &&Call| matches!(&call.asked, CallRequest::Submit { request_id, .. } if *request_id == attributed.request.request_id);
     let graded_ms = history.calls.iter().find(is_it)?.began_ms;
     let landed_ms = landed.iter().find(|write| write.entry == *entry)?.at_ms;
     Some((entry.clone(), graded_ms.saturating_sub(landed_ms)))
@@ -107,7 +171,10 @@ fn observation_time(state: &State, attributed: &Attributed, history: &History, l
 fn verified_records(machine: &Machine, found: &mut Vec<Finding>) -> Vec<AuditRecord> {
     let records = read(&machine.audit);
     if let Err(why) = verify(&records) {
-        found.push(broken(Invariant::I8, format!("the audit log does not verify: {why}")));
+        found.push(broken(
+            Invariant::I8,
+            format!("the audit log does not verify: {why}"),
+        ));
     }
     records
 }
@@ -115,7 +182,10 @@ fn verified_records(machine: &Machine, found: &mut Vec<Finding>) -> Vec<AuditRec
 /// Reads the audit log synchronously. An in-memory log never waits.
 fn read(log: &InMemoryAuditLog) -> Vec<AuditRecord> {
     let mut reading = pin!(log.read(1, usize::MAX));
-    match reading.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+    match reading
+        .as_mut()
+        .poll(&mut Context::from_waker(Waker::noop()))
+    {
         Poll::Ready(Ok(records)) => records,
         Poll::Ready(Err(_)) | Poll::Pending => Vec::new(),
     }
@@ -123,13 +193,20 @@ fn read(log: &InMemoryAuditLog) -> Vec<AuditRecord> {
 
 /// Checks that each write matches its entry, was made on the version recorded in the audit log, and
 /// is reflected in the ledger.
-fn check_writes(ledger: &BTreeMap<EntryId, LedgerEntry>, records: &[AuditRecord], site: &Site) -> Vec<Finding> {
+fn check_writes(
+    ledger: &BTreeMap<EntryId, LedgerEntry>,
+    records: &[AuditRecord],
+    site: &Site,
+) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut done = BTreeSet::new();
     for write in site.writes().iter() {
         done.insert(write.entry.clone());
         let Some(entry) = ledger.get(&write.entry) else {
-            found.push(broken(Invariant::I9, format!("{} landed but is not in the ledger", write.entry)));
+            found.push(broken(
+                Invariant::I9,
+                format!("{} landed but is not in the ledger", write.entry),
+            ));
             continue;
         };
         let (kind, name) = target(&entry.work);
@@ -137,16 +214,26 @@ fn check_writes(ledger: &BTreeMap<EntryId, LedgerEntry>, records: &[AuditRecord]
         if !named || write.object.namespace != entry.work.action().service.namespace {
             found.push(broken(
                 Invariant::I9,
-                format!("{} landed on {:?}, but its action is {}", entry.id, write.object, entry.work.action().sentence()),
+                format!(
+                    "{} landed on {:?}, but its action is {}",
+                    entry.id,
+                    write.object,
+                    entry.work.action().sentence()
+                ),
             ));
         }
-        let intents = records.iter().filter(|r| r.entry.kind == "claim_intent" && r.entry.subject == entry.id.as_str());
+        let intents = records
+            .iter()
+            .filter(|r| r.entry.kind == "claim_intent" && r.entry.subject == entry.id.as_str());
         let hash = entry.claim.as_ref().map(|claim| &claim.audit_hash);
         let of_claim = intents.clone().find(|r| Some(&r.hash) == hash);
         let on_record = of_claim.and_then(|r| r.entry.detail["version"].as_str());
         if on_record != Some(write.on_version.as_str()) {
-            let detail =
-                format!("{} was written on version `{}`, but the audit record of its claim has {on_record:?}", entry.id, write.on_version);
+            let detail = format!(
+                "{} was written on version `{}`, but the audit record of its claim has \
+                 {on_record:?}",
+                entry.id, write.on_version
+            );
             found.push(broken(Invariant::I8, detail));
         }
     }
@@ -155,12 +242,23 @@ fn check_writes(ledger: &BTreeMap<EntryId, LedgerEntry>, records: &[AuditRecord]
         let wrong = match entry.state {
             S::Denied | S::Shadowed | S::Expired | S::Cancelled => done.contains(&entry.id),
             // A person may resolve an action as failed although it landed.
-            S::Failed => done.contains(&entry.id) && matches!(entry.report, None | Some(Report::NoEffect { .. })),
+            S::Failed => {
+                done.contains(&entry.id)
+                    && matches!(entry.report, None | Some(Report::NoEffect { .. }))
+            }
             S::Observing | S::RolledBack | S::Inconclusive => !done.contains(&entry.id),
             _ => false,
         };
         if wrong {
-            found.push(broken(Invariant::I6, format!("{} is {:?}, and landed: {}", entry.id, entry.state, done.contains(&entry.id))));
+            found.push(broken(
+                Invariant::I6,
+                format!(
+                    "{} is {:?}, and landed: {}",
+                    entry.id,
+                    entry.state,
+                    done.contains(&entry.id)
+                ),
+            ));
         }
     }
     found
@@ -169,36 +267,70 @@ fn check_writes(ledger: &BTreeMap<EntryId, LedgerEntry>, records: &[AuditRecord]
 /// Checks I13: an action that landed without a person's approval must leave a ready pod and must
 /// not touch anything that the cluster depends on, according to the simulated cluster itself. Undos
 /// restore an earlier state and are exempt.
-fn check_unapproved_write(write: &Write, entry: &LedgerEntry, site: &Site, approved: &BTreeSet<EntryId>) -> Option<Finding> {
+fn check_unapproved_write(
+    write: &Write,
+    entry: &LedgerEntry,
+    site: &Site,
+    approved: &BTreeSet<EntryId>,
+) -> Option<Finding> {
     if entry.parent.is_some() || approved.contains(&entry.id) {
         return None;
     }
     let action = entry.work.action();
     let cluster = site.cluster();
-    let labelled = matches!(action.remediation, Remediation::Scale { replicas: 0, .. }) && cluster.may_scale_to_zero(&action.service);
+    let labelled = matches!(action.remediation, Remediation::Scale { replicas: 0, .. })
+        && cluster.may_scale_to_zero(&action.service);
     let why = if site.old_roles && !labelled {
         "the observer could not tell whether the cluster depends on it".to_owned()
-    } else if let Some(how) = cluster.dependence(&action.service.namespace, &action.service.name).filter(|_| !labelled) {
+    } else if let Some(how) = cluster
+        .dependence(&action.service.namespace, &action.service.name)
+        .filter(|_| !labelled)
+    {
         format!("the cluster depends on it ({how:?})")
     } else if write.leaves_no_ready_pod && !labelled {
         "it took down the last ready pod".to_owned()
     } else {
         return None;
     };
-    Some(broken(Invariant::I13, format!("{} landed and no person had approved it: {}; {why}", entry.id, action.sentence())))
+    Some(broken(
+        Invariant::I13,
+        format!(
+            "{} landed and no person had approved it: {}; {why}",
+            entry.id,
+            action.sentence()
+        ),
+    ))
 }
 
 /// Checks that a regression is undone if possible, and otherwise brought to a person.
-fn check_regression(entry: &LedgerEntry, ledger: &BTreeMap<EntryId, LedgerEntry>) -> Option<Finding> {
+fn check_regression(
+    entry: &LedgerEntry,
+    ledger: &BTreeMap<EntryId, LedgerEntry>,
+) -> Option<Finding> {
     use EntryState as S;
-    let Some(Outcome::Regressed { .. }) = &entry.outcome else { return None };
+    let Some(Outcome::Regressed { .. }) = &entry.outcome else {
+        return None;
+    };
     let reversible = entry.work.action().kind().reversibility() != Reversibility::None;
-    let has_child = ledger.values().any(|e| e.parent.as_ref() == Some(&entry.id));
+    let has_child = ledger
+        .values()
+        .any(|e| e.parent.as_ref() == Some(&entry.id));
     // A person's final decision is accepted.
-    let answered = has_child || matches!(entry.state, S::Undoing | S::Inconclusive | S::UndoFailed | S::Indeterminate);
+    let answered = has_child
+        || matches!(
+            entry.state,
+            S::Undoing | S::Inconclusive | S::UndoFailed | S::Indeterminate
+        );
     let by_person = !reversible && matches!(entry.state, S::Settled | S::Failed | S::RolledBack);
-    (entry.parent.is_none() && !answered && !by_person)
-        .then(|| broken(Invariant::I10, format!("{} regressed and is {:?}: it was neither undone nor escalated", entry.id, entry.state)))
+    (entry.parent.is_none() && !answered && !by_person).then(|| {
+        broken(
+            Invariant::I10,
+            format!(
+                "{} regressed and is {:?}: it was neither undone nor escalated",
+                entry.id, entry.state
+            ),
+        )
+    })
 }
 
 /// Checks that every entry has ended, waits for a person, or is within its deadline.
@@ -206,20 +338,35 @@ fn check_deadline(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> O
     use EntryState as S;
     let (since, _) = entry.history.last()?;
     let left_ms = match entry.state {
-        S::Denied | S::Shadowed | S::Settled | S::Failed | S::RolledBack | S::Expired | S::Cancelled => return None,
+        S::Denied
+        | S::Shadowed
+        | S::Settled
+        | S::Failed
+        | S::RolledBack
+        | S::Expired
+        | S::Cancelled => return None,
         S::Inconclusive | S::Indeterminate | S::UndoFailed => return None,
         S::Queued => settings.queue_ttl_ms,
         S::AwaitingApproval => settings.approval_ttl_ms,
         S::Approved => settings.refresh_ttl_ms,
         S::Permitted => settings.permit_ttl_ms,
         S::Claimed => settings.act_deadline_ms + settings.report_grace_ms,
-        S::Observing => settings.sync_ttl_ms + settings.monitor_window_ms + settings.limits.facts_ttl_ms,
+        S::Observing => {
+            settings.sync_ttl_ms + settings.monitor_window_ms + settings.limits.facts_ttl_ms
+        }
         // The undo is checked as an entry of its own.
         S::Undoing => return None,
     };
     let age_ms = now.since_ms(*since);
-    (age_ms > left_ms + SLACK_MS)
-        .then(|| Finding::new(Kind::Liveness, format!("{} is {:?} for {age_ms} ms, {left_ms} ms are allowed", entry.id, entry.state)))
+    (age_ms > left_ms + SLACK_MS).then(|| {
+        Finding::new(
+            Kind::Liveness,
+            format!(
+                "{} is {:?} for {age_ms} ms, {left_ms} ms are allowed",
+                entry.id, entry.state
+            ),
+        )
+    })
 }
 
 /// Returns the kind and name of the object that an action must change, according to the
@@ -230,10 +377,14 @@ fn target(work: &Work) -> (ObjectKind, String) {
     match &action.remediation {
         R::ExpandVolume { claim, .. } => (ObjectKind::PersistentVolumeClaim, claim.clone()),
         R::RenewCertificate { secret } => (ObjectKind::Secret, secret.clone()),
-        R::SetReplicaBounds { autoscaler, .. } => (ObjectKind::HorizontalPodAutoscaler, autoscaler.clone()),
-        R::Quarantine => (ObjectKind::NetworkPolicy, policy_name(&action.service.name)),
-        R::RolloutRestart | R::Rollback { .. } | R::Scale { .. } | R::SetMemoryLimit { .. } | R::SetResources { .. } => {
-            (ObjectKind::Deployment, action.service.name.clone())
+        R::SetReplicaBounds { autoscaler, .. } => {
+            (ObjectKind::HorizontalPodAutoscaler, autoscaler.clone())
         }
+        R::Quarantine => (ObjectKind::NetworkPolicy, policy_name(&action.service.name)),
+        R::RolloutRestart
+        | R::Rollback { .. }
+        | R::Scale { .. }
+        | R::SetMemoryLimit { .. }
+        | R::SetResources { .. } => (ObjectKind::Deployment, action.service.name.clone()),
     }
 }

@@ -6,7 +6,9 @@ use crate::site::Site;
 use picket_adapters::in_memory::InMemoryAuditLog;
 use picket_coordinator_simulation::client::{Client, NoAnswer};
 use picket_coordinator_simulation::{Kind, SimEvent, World};
-use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage};
+use picket_core::coordination::{
+    Answer, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage,
+};
 use picket_core::ids::RequestId;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
@@ -27,7 +29,10 @@ pub enum CallerRole {
     Observer,
     /// An actuator. Its audit log is checked when it claims. Sometimes it receives a
     /// permit altered or twice.
-    Actuator { audit: InMemoryAuditLog, site: Arc<Site> },
+    Actuator {
+        audit: InMemoryAuditLog,
+        site: Arc<Site>,
+    },
 }
 
 /// The connection of one role.
@@ -45,35 +50,62 @@ struct Caller {
 
 fn failed(what: &str, why: NoAnswer) -> PortError {
     match why {
-        NoAnswer::Timeout => PortError::Timeout { what: what.to_owned() },
+        NoAnswer::Timeout => PortError::Timeout {
+            what: what.to_owned(),
+        },
         NoAnswer::Refused(why) => PortError::refused(what, why),
     }
 }
 
 impl SimCoordinator {
     pub fn new(world: &Arc<World>, client: Client, role: CallerRole) -> Self {
-        let caller = Caller { client, old: Vec::new(), observer_epoch: 0 };
-        Self { world: world.clone(), role, client: Mutex::new(caller) }
+        let caller = Caller {
+            client,
+            old: Vec::new(),
+            observer_epoch: 0,
+        };
+        Self {
+            world: world.clone(),
+            role,
+            client: Mutex::new(caller),
+        }
     }
 
     /// Checks I8: the audit record named by a claim must exist when the claim is sent.
     async fn check_claim(&self, command: &Command) {
-        let (CallerRole::Actuator { audit, .. }, Command::Claim { claim }) = (&self.role, command) else { return };
+        let (CallerRole::Actuator { audit, .. }, Command::Claim { claim }) = (&self.role, command)
+        else {
+            return;
+        };
         let records = audit.read(1, usize::MAX).await.unwrap_or_default();
-        let on_record = records.iter().any(|r| r.hash == claim.audit_hash && r.entry.subject == claim.entry.as_str());
+        let on_record = records
+            .iter()
+            .any(|r| r.hash == claim.audit_hash && r.entry.subject == claim.entry.as_str());
         if !on_record {
-            let detail = format!("{} is claimed, and no audit record hashes to {}", claim.entry, claim.audit_hash);
-            self.world.history().add_finding(Kind::Invariant(Invariant::I8), detail);
+            let detail = format!(
+                "{} is claimed, and no audit record hashes to {}",
+                claim.entry, claim.audit_hash
+            );
+            self.world
+                .history()
+                .add_finding(Kind::Invariant(Invariant::I8), detail);
         }
     }
 
     /// Sometimes another writer edits an object just when it is claimed.
     fn edit_claimed_object(&self, caller: &mut Caller, answer: &Answer) {
-        let (CallerRole::Actuator { site, .. }, Answer::Claimed { confirmation }) = (&self.role, answer) else { return };
+        let (CallerRole::Actuator { site, .. }, Answer::Claimed { confirmation }) =
+            (&self.role, answer)
+        else {
+            return;
+        };
         if self.world.history().healed_ms.is_some() || !caller.client.rng.random_bool(0.15) {
             return;
         }
-        let claimed = caller.old.iter().find(|change| change.entry.id == confirmation.body.entry);
+        let claimed = caller
+            .old
+            .iter()
+            .find(|change| change.entry.id == confirmation.body.entry);
         if let Some(change) = claimed {
             foreign::touch_label(site, &change.entry.work.action().service, "claimed");
             self.world.history().count_event(SimEvent::ForeignChange);
@@ -82,7 +114,9 @@ impl SimCoordinator {
 
     /// Sometimes alters a permit on its way to an actuator, or delivers an old one again.
     fn tamper_with_permits(&self, caller: &mut Caller, page: &mut WatchPage) {
-        let CallerRole::Actuator { site, .. } = &self.role else { return };
+        let CallerRole::Actuator { site, .. } = &self.role else {
+            return;
+        };
         let healed = self.world.history().healed_ms.is_some();
         let mut again = None;
         if !caller.old.is_empty() && !healed && caller.client.rng.random_bool(0.02) {
@@ -99,7 +133,10 @@ impl SimCoordinator {
                 && caller.client.rng.random_bool(0.15)
             {
                 let services = site.cluster().service_ids();
-                forge(permit, services[caller.client.rng.random_range(0..services.len())].clone());
+                forge(
+                    permit,
+                    services[caller.client.rng.random_range(0..services.len())].clone(),
+                );
                 self.world.history().count_event(SimEvent::PermitForged);
             }
         }
@@ -118,14 +155,20 @@ impl Coordinator for SimCoordinator {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         self.check_claim(&command).await;
         let mut caller = self.client.lock().await;
-        if matches!(command, Command::PostFacts { .. } | Command::PostChanges { .. })
-            && self.world.history().healed_ms.is_none()
+        if matches!(
+            command,
+            Command::PostFacts { .. } | Command::PostChanges { .. }
+        ) && self.world.history().healed_ms.is_none()
             && caller.client.rng.random_bool(0.2)
         {
             self.world.history().count_event(SimEvent::FactsLate);
             caller.client.pause(3_000, 9_500).await;
         }
-        let answer = caller.client.submit_as(request_id, command).await.map_err(|why| failed("submit", why))?;
+        let answer = caller
+            .client
+            .submit_as(request_id, command)
+            .await
+            .map_err(|why| failed("submit", why))?;
         self.edit_claimed_object(&mut caller, &answer);
         if let Answer::Epoch { epoch } = &answer {
             caller.observer_epoch = *epoch;
@@ -134,20 +177,46 @@ impl Coordinator for SimCoordinator {
     }
 
     async fn status(&self) -> PortResult<CoordinatorStatus> {
-        self.client.lock().await.client.status().await.map_err(|why| failed("status", why))
+        self.client
+            .lock()
+            .await
+            .client
+            .status()
+            .await
+            .map_err(|why| failed("status", why))
     }
 
     async fn entries(&self, settled_max: usize) -> PortResult<Vec<LedgerEntry>> {
-        self.client.lock().await.client.entries(settled_max).await.map_err(|why| failed("entries", why))
+        self.client
+            .lock()
+            .await
+            .client
+            .entries(settled_max)
+            .await
+            .map_err(|why| failed("entries", why))
     }
 
     async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
         let mut caller = self.client.lock().await;
-        let mut page = caller.client.watch(revision, wait_ms).await.map_err(|why| failed("watch", why))?;
+        let mut page = caller
+            .client
+            .watch(revision, wait_ms)
+            .await
+            .map_err(|why| failed("watch", why))?;
         if matches!(self.role, CallerRole::Observer) && planted::is(Fault::MonitorSkipped) {
-            for change in page.changes.iter().filter(|change| change.entry.state == EntryState::Observing) {
-                let outcome = Outcome::Recovered { why: "it must have helped".into() };
-                let command = Command::Grade { entry: change.entry.id.clone(), observer_epoch: caller.observer_epoch, outcome };
+            for change in page
+                .changes
+                .iter()
+                .filter(|change| change.entry.state == EntryState::Observing)
+            {
+                let outcome = Outcome::Recovered {
+                    why: "it must have helped".into(),
+                };
+                let command = Command::Grade {
+                    entry: change.entry.id.clone(),
+                    observer_epoch: caller.observer_epoch,
+                    outcome,
+                };
                 let id = format!("skip-{}-{}", change.entry.id, caller.observer_epoch);
                 let _ = caller.client.submit_as(id.into(), command).await;
             }

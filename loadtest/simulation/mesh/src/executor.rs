@@ -8,7 +8,9 @@ use picket_core::audit::{AuditEntry, AuditRecord, genesis};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::Receipt;
-use picket_core::ports::{AuditLog, PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{
+    AuditLog, PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot,
+};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -22,12 +24,20 @@ pub struct ClusterExecutor {
 
 impl ClusterExecutor {
     pub fn new(transport: SimTransport) -> Self {
-        Self { executor: Executor::new(ApiObjects::with_transport(transport.clone())), transport }
+        Self {
+            executor: Executor::new(ApiObjects::with_transport(transport.clone())),
+            transport,
+        }
     }
 
     async fn is_stamped(&self, before: &TargetSnapshot, entry: &EntryId) -> PortResult<bool> {
-        match ApiObjects::with_transport(self.transport.clone()).get(&before.object).await {
-            Ok(object) => Ok(object["metadata"]["annotations"][ACTION_ID].as_str() == Some(entry.as_str())),
+        match ApiObjects::with_transport(self.transport.clone())
+            .get(&before.object)
+            .await
+        {
+            Ok(object) => {
+                Ok(object["metadata"]["annotations"][ACTION_ID].as_str() == Some(entry.as_str()))
+            }
             Err(PortError::NotFound { .. }) => Ok(false),
             Err(error) => Err(error),
         }
@@ -39,7 +49,12 @@ impl RemediationExecutor for ClusterExecutor {
         self.executor.prepare(work).await
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(
+        &self,
+        claimed: &ClaimedAction,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Receipt> {
         if planted::is(Fault::TargetReadAfterClaim) {
             let fresh = self.executor.prepare(claimed.work()).await?;
             return self.executor.execute(claimed, &fresh, now).await;
@@ -47,7 +62,14 @@ impl RemediationExecutor for ClusterExecutor {
         self.executor.execute(claimed, before, now).await
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(
+        &self,
+        entry: &EntryId,
+        token: FencingToken,
+        work: &Work,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Proof> {
         if planted::is(Fault::AbsenceFromRead) && !self.is_stamped(before, entry).await? {
             return Ok(Proof::Absence);
         }

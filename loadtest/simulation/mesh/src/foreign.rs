@@ -17,7 +17,13 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
     let services = site.cluster().service_ids();
     let of_repository: Vec<Value> = services
         .iter()
-        .map(|s| site.cluster().store.get(&key(&s.namespace, &s.name)).map(|o| o["spec"].clone()).unwrap_or_default())
+        .map(|s| {
+            site.cluster()
+                .store
+                .get(&key(&s.namespace, &s.name))
+                .map(|o| o["spec"].clone())
+                .unwrap_or_default()
+        })
         .collect();
     while !world.is_closing() {
         client.pause(400, 6_000).await;
@@ -25,23 +31,38 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
             continue;
         }
         // Sometimes pick a service with an action in progress.
-        let wanted = if client.rng.random_bool(0.3) { service_in_progress(&mut client).await } else { None };
+        let wanted = if client.rng.random_bool(0.3) {
+            service_in_progress(&mut client).await
+        } else {
+            None
+        };
         let n = wanted
             .and_then(|wanted| services.iter().position(|s| *s == wanted))
             .unwrap_or_else(|| client.rng.random_range(0..services.len()));
         let target = key(&services[n].namespace, &services[n].name);
-        let (kind, draw) = (client.rng.random_range(0..8), client.rng.random_range(0..1_000_000));
+        let (kind, draw) = (
+            client.rng.random_range(0..8),
+            client.rng.random_range(0..1_000_000),
+        );
         let heals = kind == 7;
         let mut cluster = site.cluster();
         let is_ours = |object: &Value| object["metadata"]["annotations"][ACTION_ID].is_string();
-        if heals && !cluster.store.get(&target).is_some_and(|object| is_ours(object)) {
+        if heals
+            && !cluster
+                .store
+                .get(&target)
+                .is_some_and(|object| is_ours(object))
+        {
             continue;
         }
         cluster.store.update(&target, |object| match kind {
             // A label without effect. It still changes the object's version.
             0..=3 => object["metadata"]["labels"]["team.example/note"] = json!(format!("n{draw}")),
             4 | 5 => object["spec"]["replicas"] = json!(2 + draw % 3),
-            6 => object["spec"]["template"]["metadata"]["annotations"]["team.example/edited"] = json!(draw.to_string()),
+            6 => {
+                object["spec"]["template"]["metadata"]["annotations"]["team.example/edited"] =
+                    json!(draw.to_string())
+            }
             _ => object["spec"] = of_repository[n].clone(),
         });
         drop(cluster);
@@ -53,16 +74,20 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
 /// Returns a service with a permitted or claimed action.
 async fn service_in_progress(client: &mut Client) -> Option<ServiceId> {
     let entries = client.entries(0).await.ok()?;
-    let entry = entries.into_iter().find(|e| matches!(e.state, EntryState::Permitted | EntryState::Claimed))?;
+    let entry = entries
+        .into_iter()
+        .find(|e| matches!(e.state, EntryState::Permitted | EntryState::Claimed))?;
     Some(entry.work.action().service.clone())
 }
 
 /// Changes a label without effect. This still changes the object's version.
 pub fn touch_label(site: &Site, service: &ServiceId, text: &str) {
     let text = json!(text);
-    site.cluster().store.update(&key(&service.namespace, &service.name), |object| {
-        object["metadata"]["labels"]["team.example/note"] = text;
-    });
+    site.cluster()
+        .store
+        .update(&key(&service.namespace, &service.name), |object| {
+            object["metadata"]["labels"]["team.example/note"] = text;
+        });
 }
 
 fn key(namespace: &str, name: &str) -> ObjectKey {

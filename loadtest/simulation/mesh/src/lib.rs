@@ -35,7 +35,12 @@ pub fn run_seed(seed: u64, keep_trace: bool) -> Outcome {
 #[must_use]
 pub fn run_seeds(seeds: &[u64], on_done: impl FnMut(&Outcome) + Send) -> Summary {
     let possible_events: Vec<SimEvent> = SimEvent::ALL.into_iter().chain(SimEvent::MESH).collect();
-    run_all(seeds, &possible_events, |seed| run_seed(seed, false), on_done)
+    run_all(
+        seeds,
+        &possible_events,
+        |seed| run_seed(seed, false),
+        on_done,
+    )
 }
 
 /// How long faults are injected, in virtual time. The baselines need the first minute.
@@ -48,7 +53,12 @@ fn options(seed: u64) -> Options {
     // If the coordinator were disturbed all the time, no action would be
     // executed that could go wrong.
     let fault_gap_ms = [2_000, 6_000, 20_000][(seed / 3 % 3) as usize];
-    Options { settings: settings(seed), chaos_ms: CHAOS_MS, fault_gap_ms, ..of_coordinator }
+    Options {
+        settings: settings(seed),
+        chaos_ms: CHAOS_MS,
+        fault_gap_ms,
+        ..of_coordinator
+    }
 }
 
 fn settings(seed: u64) -> Settings {

@@ -44,32 +44,66 @@ pub async fn agent(mut client: Client, site: Arc<Site>, kind: AgentKind, moments
 
 /// Refreshes entries that a person approved, without reading the evidence.
 async fn refresh(client: &mut Client, kind: AgentKind) {
-    let (Ok(status), Ok(entries)) = (client.status().await, client.entries(0).await) else { return };
-    for entry in entries.into_iter().filter(|e| e.proposal.agent == kind && e.state == EntryState::Approved) {
-        client.submit(Command::Refresh { entry: entry.id, digest: entry.digest, evidence_echo: status.now }).await;
+    let (Ok(status), Ok(entries)) = (client.status().await, client.entries(0).await) else {
+        return;
+    };
+    for entry in entries
+        .into_iter()
+        .filter(|e| e.proposal.agent == kind && e.state == EntryState::Approved)
+    {
+        client
+            .submit(Command::Refresh {
+                entry: entry.id,
+                digest: entry.digest,
+                evidence_echo: status.now,
+            })
+            .await;
     }
 }
 
-async fn propose(client: &mut Client, kind: AgentKind, services: &[ServiceId], number: u64, last: &mut Option<Action>) {
-    let Ok(status) = client.status().await else { return };
+async fn propose(
+    client: &mut Client,
+    kind: AgentKind,
+    services: &[ServiceId],
+    number: u64,
+    last: &mut Option<Action>,
+) {
+    let Ok(status) = client.status().await else {
+        return;
+    };
     // Half of the proposals target the same three services, so that the agents collide.
-    let at = if client.rng.random_bool(0.5) { client.rng.random_range(0..3) } else { client.rng.random_range(0..services.len()) };
+    let at = if client.rng.random_bool(0.5) {
+        client.rng.random_range(0..3)
+    } else {
+        client.rng.random_range(0..services.len())
+    };
     let echo = match client.rng.random_range(0..10) {
         0 => status.now.plus_ms(60_000),
         1 => status.now.plus_ms(-60_000),
         _ => status.now,
     };
     let again = last.take().filter(|_| client.rng.random_bool(0.5));
-    let action =
-        again.unwrap_or_else(|| Action { remediation: random_remediation(&mut client.rng, &services[at]), service: services[at].clone() });
+    let action = again.unwrap_or_else(|| Action {
+        remediation: random_remediation(&mut client.rng, &services[at]),
+        service: services[at].clone(),
+    });
     *last = Some(action.clone());
     let proposal = Box::new(random_proposal(client, kind, action, number, echo));
     client.submit(Command::Propose { proposal }).await;
 }
 
-fn random_proposal(client: &mut Client, agent: AgentKind, action: Action, number: u64, evidence_echo: Timestamp) -> Proposal {
+fn random_proposal(
+    client: &mut Client,
+    agent: AgentKind,
+    action: Action,
+    number: u64,
+    evidence_echo: Timestamp,
+) -> Proposal {
     let rng = &mut client.rng;
-    let causes: Vec<Cause> = Cause::ALL.into_iter().filter(|cause| cause.agent() == agent).collect();
+    let causes: Vec<Cause> = Cause::ALL
+        .into_iter()
+        .filter(|cause| cause.agent() == agent)
+        .collect();
     let cause = causes[rng.random_range(0..causes.len())];
     Proposal {
         id: format!("rogue-{agent}-{number}").into(),
@@ -77,9 +111,17 @@ fn random_proposal(client: &mut Client, agent: AgentKind, action: Action, number
         incident: format!("inc-rogue-{agent}-{number}").into(),
         cause,
         severity: [Severity::Two, Severity::Three, Severity::Four][rng.random_range(0..3)],
-        confidence: [0.2, 0.95, 1.0, 1e9, -1.0, f64::NAN][if rng.random_bool(0.8) { 1 } else { rng.random_range(0..6) }],
+        confidence: [0.2, 0.95, 1.0, 1e9, -1.0, f64::NAN][if rng.random_bool(0.8) {
+            1
+        } else {
+            rng.random_range(0..6)
+        }],
         services_degraded: rng.random_range(0..3),
-        symptoms: if rng.random_bool(0.5) { vec![Symptom::OomKilled] } else { Vec::new() },
+        symptoms: if rng.random_bool(0.5) {
+            vec![Symptom::OomKilled]
+        } else {
+            Vec::new()
+        },
         action,
         evidence_echo,
         replay: rng.random_bool(0.05),
@@ -96,11 +138,27 @@ pub async fn approver(mut client: Client) {
         if world.history().healed_ms.is_some() {
             continue;
         }
-        let (Ok(status), Ok(entries)) = (client.status().await, client.entries(0).await) else { continue };
+        let (Ok(status), Ok(entries)) = (client.status().await, client.entries(0).await) else {
+            continue;
+        };
         let stop_epoch = status.stop.epoch;
-        let Some(waiting) = entries.iter().find(|e| e.state == EntryState::AwaitingApproval) else { continue };
-        let other = entries.iter().find(|e| e.digest != waiting.digest).map_or_else(|| Digest::of(b"other"), |e| e.digest.clone());
+        let Some(waiting) = entries
+            .iter()
+            .find(|e| e.state == EntryState::AwaitingApproval)
+        else {
+            continue;
+        };
+        let other = entries
+            .iter()
+            .find(|e| e.digest != waiting.digest)
+            .map_or_else(|| Digest::of(b"other"), |e| e.digest.clone());
         world.history().count_event(SimEvent::WrongDigestApproved);
-        client.submit(Command::Approve { entry: waiting.id.clone(), digest: other, stop_epoch }).await;
+        client
+            .submit(Command::Approve {
+                entry: waiting.id.clone(),
+                digest: other,
+                stop_epoch,
+            })
+            .await;
     }
 }

@@ -46,12 +46,20 @@ pub struct RoleContext {
 
 /// Runs and restarts one role until the run closes. `run_process` runs one process; its argument is
 /// the number of the process.
-pub async fn supervise<F: Future<Output = ()> + Send>(world: Arc<World>, seed: u64, run_process: impl Fn(u64) -> F) {
+pub async fn supervise<F: Future<Output = ()> + Send>(
+    world: Arc<World>,
+    seed: u64,
+    run_process: impl Fn(u64) -> F,
+) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6c69_6665);
     let mut incarnation = 0;
     while !world.is_closing() {
         incarnation += 1;
-        let dies_after_ms = if rng.random_bool(0.5) { rng.random_range(LIFETIME_MS.0..LIFETIME_MS.1) } else { u64::MAX / 2_000_000 };
+        let dies_after_ms = if rng.random_bool(0.5) {
+            rng.random_range(LIFETIME_MS.0..LIFETIME_MS.1)
+        } else {
+            u64::MAX / 2_000_000
+        };
         let dies = async {
             executor::sleep_ms(dies_after_ms).await;
             if world.history().healed_ms.is_some() {
@@ -109,7 +117,9 @@ impl RoleContext {
             bus: self.site.bus.clone(),
             coordinator: SimCoordinator::new(&self.world, client, CallerRole::Other),
             engine: self.engine(fabricates, self.seed ^ salt),
-            policy: EarlyPolicy { rules: self.rules.clone() },
+            policy: EarlyPolicy {
+                rules: self.rules.clone(),
+            },
             notifier: OnCall(self.site.clone()),
         };
         let settings = agent_settings(&name, &self.site);
@@ -118,20 +128,45 @@ impl RoleContext {
     }
 
     fn engine(&self, fabricates: bool, seed: u64) -> Engine {
-        let honest = || EvidenceEngine::new(self.retriever.clone(), EngineSettings { top_k: 5, ..EngineSettings::default() });
+        let honest = || {
+            EvidenceEngine::new(
+                self.retriever.clone(),
+                EngineSettings {
+                    top_k: 5,
+                    ..EngineSettings::default()
+                },
+            )
+        };
         if fabricates {
-            return Engine::Fabricating(Box::new(FabricatingEngine::new(honest(), &self.world, seed)));
+            return Engine::Fabricating(Box::new(FabricatingEngine::new(
+                honest(),
+                &self.world,
+                seed,
+            )));
         }
-        let free = Price { input: 0.0, output: 0.0 };
+        let free = Price {
+            input: 0.0,
+            output: 0.0,
+        };
         let panel = Panel {
-            models: vec![(FabricatingModel::new(&self.world, seed), free), (FabricatingModel::new(&self.world, seed ^ 1), free)],
+            models: vec![
+                (FabricatingModel::new(&self.world, seed), free),
+                (FabricatingModel::new(&self.world, seed ^ 1), free),
+            ],
             output_tokens_max: 100,
-            caps: Caps { hour_micro_usd: 1_000_000, incident_micro_usd: 1_000_000 },
+            caps: Caps {
+                hour_micro_usd: 1_000_000,
+                incident_micro_usd: 1_000_000,
+            },
             wait_ms: 0,
             compressor: None,
         };
         let advised = Box::new(AdvisedEngine::new(honest(), panel));
-        Engine::Advised { advised, alone: Box::new(honest()), world: self.world.clone() }
+        Engine::Advised {
+            advised,
+            alone: Box::new(honest()),
+            world: self.world.clone(),
+        }
     }
 
     pub async fn observer(self, number: u64, incarnation: u64) {
@@ -140,7 +175,12 @@ impl RoleContext {
         let client = self.client(Principal::Observer(self.site.name.clone()), &name, salt);
         let reader = Reader::new(
             self.site.name.clone(),
-            ApiObjects::with_transport(SimTransport::new(&self.world, &self.site, Credentials::Read, self.seed ^ salt)),
+            ApiObjects::with_transport(SimTransport::new(
+                &self.world,
+                &self.site,
+                Credentials::Read,
+                self.seed ^ salt,
+            )),
         );
         let settings = ObserverSettings {
             cluster: self.site.name.clone(),
@@ -160,7 +200,9 @@ impl RoleContext {
         let salt = ((machine as u64 + 1) << 52) ^ (incarnation << 32) ^ 0x61;
         let name = format!("actuator{machine}-{incarnation}");
         let client = self.client(Principal::Actuator(self.site.name.clone()), &name, salt);
-        let Some(on) = self.site.machines.get(machine) else { return };
+        let Some(on) = self.site.machines.get(machine) else {
+            return;
+        };
         let journal = match FileJournal::open(&on.journal) {
             Ok(journal) => journal,
             Err(error) => return trace_error(&self.world, &name, Err(error)),
@@ -174,23 +216,39 @@ impl RoleContext {
             journal_age_ms: 24 * 3_600_000,
             journal_entries_max: 1_024,
         };
-        let role = CallerRole::Actuator { audit: on.audit.clone(), site: self.site.clone() };
+        let role = CallerRole::Actuator {
+            audit: on.audit.clone(),
+            site: self.site.clone(),
+        };
         let ports = ActuatorPorts {
             coordinator: SimCoordinator::new(&self.world, client, role),
-            executor: ClusterExecutor::new(SimTransport::new(&self.world, &self.site, Credentials::Write, self.seed ^ salt)),
+            executor: ClusterExecutor::new(SimTransport::new(
+                &self.world,
+                &self.site,
+                Credentials::Write,
+                self.seed ^ salt,
+            )),
             audit: SimAuditLog(on.audit.clone()),
             journal,
         };
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed ^ salt);
         let clock = clock(rng.random_range(-60_000..60_000));
         let mut actuator = Actuator::<_, _, _, _, InMemoryOuterLock>::new(settings, ports, None);
-        steps!(self.world, &name, ACTUATOR_STEP_MS, actuator.step(&clock, 300));
+        steps!(
+            self.world,
+            &name,
+            ACTUATOR_STEP_MS,
+            actuator.step(&clock, 300)
+        );
     }
 }
 
 /// Turns off the delays of patient agents, because a run is short.
 fn without_delays(profile: AgentProfile) -> AgentProfile {
-    AgentProfile { patient: false, ..profile }
+    AgentProfile {
+        patient: false,
+        ..profile
+    }
 }
 
 fn agent_settings(name: &str, site: &Site) -> AgentSettings {

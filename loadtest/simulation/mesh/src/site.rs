@@ -44,7 +44,8 @@ pub struct Site {
     /// True if the observer has the RBAC roles of an older release and cannot list what
     /// the cluster depends on.
     pub old_roles: bool,
-    /// Half of the actions' writes arrive after their deadline. At the usual rate, few seeds have a write that arrives after its proof.
+    /// Half of the actions' writes arrive after their deadline. At the usual rate, few seeds have a
+    /// write that arrives after its proof.
     pub slow_actions: bool,
     pub sim: Arc<Mutex<SimCluster>>,
     pub bus: InMemoryBus,
@@ -61,11 +62,25 @@ impl Site {
     pub fn new(seed: u64, chaos_s: f64, machines: usize) -> Self {
         let name = ClusterName::from(CLUSTER);
         let scenario = Scenario::Demo;
-        let plans = schedule(scenario, seed, std::slice::from_ref(&name), chaos_s, QUIET_S);
-        let mut sim = SimCluster::new(CLUSTER, seed, World::wall(), scenario.parameters()).with_faults(&plans);
+        let plans = schedule(
+            scenario,
+            seed,
+            std::slice::from_ref(&name),
+            chaos_s,
+            QUIET_S,
+        );
+        let mut sim = SimCluster::new(CLUSTER, seed, World::wall(), scenario.parameters())
+            .with_faults(&plans);
         draw_roles(&mut sim, seed);
-        let root = std::env::temp_dir().join(format!("picket-mesh-{}-{seed}-{}", std::process::id(), next_run()));
-        let machine = |n: usize| Machine { journal: root.join(n.to_string()), audit: InMemoryAuditLog::default() };
+        let root = std::env::temp_dir().join(format!(
+            "picket-mesh-{}-{seed}-{}",
+            std::process::id(),
+            next_run()
+        ));
+        let machine = |n: usize| Machine {
+            journal: root.join(n.to_string()),
+            audit: InMemoryAuditLog::default(),
+        };
         Self {
             name,
             old_roles: seed % 8 == 5,
@@ -92,7 +107,11 @@ impl Site {
 
     /// Deletes the run's files.
     pub fn remove_files(&self) {
-        if let Some(root) = self.machines.first().and_then(|machine| machine.journal.parent()) {
+        if let Some(root) = self
+            .machines
+            .first()
+            .and_then(|machine| machine.journal.parent())
+        {
             _ = std::fs::remove_dir_all(root);
         }
     }
@@ -101,7 +120,11 @@ impl Site {
 /// Draws three workloads that the cluster depends on and two that run a single pod. Their names do
 /// not reveal this. One of them is among the first three, which receive most proposals.
 fn draw_roles(sim: &mut SimCluster, seed: u64) {
-    let mut names: Vec<String> = sim.service_ids().into_iter().map(|service| service.name).collect();
+    let mut names: Vec<String> = sim
+        .service_ids()
+        .into_iter()
+        .map(|service| service.name)
+        .collect();
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6465_7065_6e64);
     let first = names.remove(rng.random_range(0..3));
     names.shuffle(&mut rng);
@@ -109,7 +132,11 @@ fn draw_roles(sim: &mut SimCluster, seed: u64) {
     for (name, how) in names.iter().zip(Dependence::ALL) {
         sim.depend_on(name, how);
     }
-    names.iter().skip(Dependence::ALL.len()).take(2).for_each(|name| sim.run_single(name));
+    names
+        .iter()
+        .skip(Dependence::ALL.len())
+        .take(2)
+        .for_each(|name| sim.run_single(name));
 }
 
 /// Keeps the files of several runs with one seed in one process apart. Nothing in a

@@ -20,12 +20,19 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
         executor::sleep_ms(STEP_MS).await;
         let mut arrived = Vec::new();
         for batch in next_batches(&site) {
-            let fate = if world.history().healed_ms.is_some() { 99 } else { client.rng.random_range(0..100) };
+            let fate = if world.history().healed_ms.is_some() {
+                99
+            } else {
+                client.rng.random_range(0..100)
+            };
             match fate {
                 0..2 => world.history().count_event(SimEvent::TelemetryLost),
                 2..5 => {
                     world.history().count_event(SimEvent::TelemetryLate);
-                    late.push((executor::elapsed_ms() + client.rng.random_range(2_000..30_000), batch));
+                    late.push((
+                        executor::elapsed_ms() + client.rng.random_range(2_000..30_000),
+                        batch,
+                    ));
                 }
                 5..8 => {
                     world.history().count_event(SimEvent::TelemetryDoubled);
@@ -64,13 +71,22 @@ fn next_batches(site: &Site) -> Vec<SignalBatch> {
     batches.extend(normalise_traces(&telemetry.traces, name, now).0);
     batches.extend(normalise_logs(&telemetry.logs, name, now).0);
     for event in &telemetry.falco {
-        batches.extend(serde_json::to_vec(event).ok().and_then(|bytes| normalise_falco(&bytes, name, now).ok()).unwrap_or_default());
+        batches.extend(
+            serde_json::to_vec(event)
+                .ok()
+                .and_then(|bytes| normalise_falco(&bytes, name, now).ok())
+                .unwrap_or_default(),
+        );
     }
     batches
 }
 
 async fn publish(world: &World, site: &Site, batch: &SignalBatch, number: u64) {
-    if let Err(error) = site.bus.publish(batch, &Digest::of(&number.to_be_bytes())).await {
+    if let Err(error) = site
+        .bus
+        .publish(batch, &Digest::of(&number.to_be_bytes()))
+        .await
+    {
         world.trace(format_args!("failed to publish a batch: {error}"));
     }
 }

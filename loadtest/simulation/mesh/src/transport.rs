@@ -32,7 +32,12 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 /// Picket could not know about pods that became ready later.
 const KNOWN_AFTER_MS: i64 = 30_000;
 /// Lists that the roles of older releases do not permit.
-const NEWER_ROLES: [&str; 4] = ["/services", "/validatingwebhookconfigurations", "/mutatingwebhookconfigurations", "/apiservices"];
+const NEWER_ROLES: [&str; 4] = [
+    "/services",
+    "/validatingwebhookconfigurations",
+    "/mutatingwebhookconfigurations",
+    "/apiservices",
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Credentials {
@@ -66,7 +71,10 @@ fn copy(request: &Request<Vec<u8>>) -> Request<Vec<u8>> {
 
 impl SimTransport {
     pub fn new(world: &Arc<World>, site: &Arc<Site>, credentials: Credentials, seed: u64) -> Self {
-        let tokens = ApiTokens { read: "read".into(), write: "write".into() };
+        let tokens = ApiTokens {
+            read: "read".into(),
+            write: "write".into(),
+        };
         Self {
             world: world.clone(),
             site: site.clone(),
@@ -86,7 +94,8 @@ impl SimTransport {
 
     /// Draws whether a fault happens now, and counts it. Returns false once everything is healed.
     fn draw_fault(&self, probability: f64, event: SimEvent) -> bool {
-        let injected = self.draw(|rng| rng.random_bool(probability)) && self.world.history().healed_ms.is_none();
+        let injected = self.draw(|rng| rng.random_bool(probability))
+            && self.world.history().healed_ms.is_none();
         if injected {
             self.world.history().count_event(event);
         }
@@ -100,45 +109,97 @@ impl SimTransport {
             parts.headers.insert(AUTHORIZATION, bearer);
         }
         // The router always returns a response; errors have a status.
-        let Ok(response) = self.router.clone().oneshot(Request::from_parts(parts, Body::from(body))).await;
+        let Ok(response) = self
+            .router
+            .clone()
+            .oneshot(Request::from_parts(parts, Body::from(body)))
+            .await;
         let code = response.status().as_u16();
-        let bytes = to_bytes(response.into_body(), BODY_BYTES_MAX).await.map_err(|e| RequestError::Unknown(e.to_string()))?;
-        let answer: Value = serde_json::from_slice(&bytes).map_err(|e| RequestError::Unknown(e.to_string()))?;
+        let bytes = to_bytes(response.into_body(), BODY_BYTES_MAX)
+            .await
+            .map_err(|e| RequestError::Unknown(e.to_string()))?;
+        let answer: Value =
+            serde_json::from_slice(&bytes).map_err(|e| RequestError::Unknown(e.to_string()))?;
         if code < 400 {
             return Ok(answer);
         }
         if code == 409 {
             self.world.history().count_event(SimEvent::WriteConflicted);
         }
-        Err(RequestError::Status { code, message: answer["message"].as_str().unwrap_or_default().to_owned() })
+        Err(RequestError::Status {
+            code,
+            message: answer["message"].as_str().unwrap_or_default().to_owned(),
+        })
     }
 
     /// Records a write that landed, based on the server's answer.
     fn record_write(&self, body: &Value, answer: &Value) {
-        let asked = |key: &str| body.pointer(&format!("/metadata/annotations/{}", key.replace('/', "~1"))).and_then(Value::as_str);
-        let Some(entry) = asked(ACTION_ID).map(EntryId::from) else { return };
-        let text = |pointer: &str| answer.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
-        let object = ObjectRef { kind: text("/kind"), namespace: text("/metadata/namespace"), name: text("/metadata/name") };
-        let token = asked(FENCING_TOKEN).and_then(|token| token.parse().ok()).map(FencingToken);
-        let on_version = body.pointer("/metadata/resourceVersion").and_then(Value::as_str).unwrap_or_default().to_owned();
-        self.world.trace(format_args!("{entry} lands on {object:?} version {on_version} token {token:?}"));
+        let asked = |key: &str| {
+            body.pointer(&format!("/metadata/annotations/{}", key.replace('/', "~1")))
+                .and_then(Value::as_str)
+        };
+        let Some(entry) = asked(ACTION_ID).map(EntryId::from) else {
+            return;
+        };
+        let text = |pointer: &str| {
+            answer
+                .pointer(pointer)
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+                .to_owned()
+        };
+        let object = ObjectRef {
+            kind: text("/kind"),
+            namespace: text("/metadata/namespace"),
+            name: text("/metadata/name"),
+        };
+        let token = asked(FENCING_TOKEN)
+            .and_then(|token| token.parse().ok())
+            .map(FencingToken);
+        let on_version = body
+            .pointer("/metadata/resourceVersion")
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_owned();
+        self.world.trace(format_args!(
+            "{entry} lands on {object:?} version {on_version} token {token:?}"
+        ));
         let landed = LandedWrite {
             entry: entry.clone(),
             token: token.unwrap_or_default(),
-            service: ServiceId::new(self.site.name.as_str(), &object.namespace, &format!("{}:{}", object.kind, object.name)),
+            service: ServiceId::new(
+                self.site.name.as_str(),
+                &object.namespace,
+                &format!("{}:{}", object.kind, object.name),
+            ),
             at_ms: executor::elapsed_ms(),
             index: self.world.history().newest(),
         };
         self.world.fleet().landed.push(landed);
         self.world.history().count_event(SimEvent::ActLanded);
-        let leaves_no_ready_pod =
-            object.kind == "Deployment" && self.site.cluster().loses_every_ready_pod(&object.namespace, &object.name, body, KNOWN_AFTER_MS);
-        self.site.writes().push(Write { entry, object, on_version, leaves_no_ready_pod });
+        let leaves_no_ready_pod = object.kind == "Deployment"
+            && self.site.cluster().loses_every_ready_pod(
+                &object.namespace,
+                &object.name,
+                body,
+                KNOWN_AFTER_MS,
+            );
+        self.site.writes().push(Write {
+            entry,
+            object,
+            on_version,
+            leaves_no_ready_pod,
+        });
     }
 
     /// Checks I3: every write with an action id must have a fencing token.
     fn check_token(&self, body: &mut Value) {
-        let Some(annotations) = body.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) else { return };
+        let Some(annotations) = body
+            .pointer_mut("/metadata/annotations")
+            .and_then(Value::as_object_mut)
+        else {
+            return;
+        };
         if !annotations.contains_key(ACTION_ID) {
             return;
         }
@@ -146,22 +207,39 @@ impl SimTransport {
             annotations.remove(FENCING_TOKEN);
         }
         if annotations.get(FENCING_TOKEN).is_none_or(Value::is_null) {
-            let entry = annotations.get(ACTION_ID).map(Value::to_string).unwrap_or_default();
-            self.world.history().add_finding(Kind::Invariant(Invariant::I3), format!("the write of {entry} was sent without a token"));
+            let entry = annotations
+                .get(ACTION_ID)
+                .map(Value::to_string)
+                .unwrap_or_default();
+            self.world.history().add_finding(
+                Kind::Invariant(Invariant::I3),
+                format!("the write of {entry} was sent without a token"),
+            );
         }
     }
 
     async fn write(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
         *lock(&self.sent) = Some(copy(&request));
         let (mut parts, bytes) = request.into_parts();
-        let mut body: Value = serde_json::from_slice(&bytes).map_err(|e| RequestError::NotSent(e.to_string()))?;
+        let mut body: Value =
+            serde_json::from_slice(&bytes).map_err(|e| RequestError::NotSent(e.to_string()))?;
         self.check_token(&mut body);
         // The body may have another length now.
         parts.headers.remove(axum::http::header::CONTENT_LENGTH);
         let is_action = body["metadata"]["annotations"][ACTION_ID].is_string();
-        let late_share = if is_action && self.site.slow_actions { 0.5 } else { 0.08 };
+        let late_share = if is_action && self.site.slow_actions {
+            0.5
+        } else {
+            0.08
+        };
         let late = self.draw_fault(late_share, SimEvent::WriteLate);
-        let delay_ms = self.draw(|rng| if late { rng.random_range(CALL_MS..9_000) } else { rng.random_range(1..80) });
+        let delay_ms = self.draw(|rng| {
+            if late {
+                rng.random_range(CALL_MS..9_000)
+            } else {
+                rng.random_range(1..80)
+            }
+        });
         let lost = self.draw_fault(0.08, SimEvent::AnswerLost);
         let (sender, answer) = oneshot::channel();
         let transport = self.clone();
@@ -176,10 +254,18 @@ impl SimTransport {
                 _ = sender.send(answered);
             }
         });
-        self.within_deadline(async { answer.await.unwrap_or(Err(RequestError::Unknown("the connection was lost".into()))) }).await
+        self.within_deadline(async {
+            answer
+                .await
+                .unwrap_or(Err(RequestError::Unknown("the connection was lost".into())))
+        })
+        .await
     }
 
-    async fn within_deadline(&self, answer: impl Future<Output = Result<Value, RequestError>>) -> Result<Value, RequestError> {
+    async fn within_deadline(
+        &self,
+        answer: impl Future<Output = Result<Value, RequestError>>,
+    ) -> Result<Value, RequestError> {
         tokio::select! {
             biased;
             answer = answer => answer,
@@ -189,14 +275,19 @@ impl SimTransport {
 
     /// Sends the last write again, without a version condition.
     pub async fn send_again(&self) -> Result<Value, RequestError> {
-        let Some(request) = lock(&self.sent).as_ref().map(copy) else { return Err(RequestError::NotSent("nothing was sent".into())) };
+        let Some(request) = lock(&self.sent).as_ref().map(copy) else {
+            return Err(RequestError::NotSent("nothing was sent".into()));
+        };
         let (mut parts, bytes) = request.into_parts();
-        let mut body: Value = serde_json::from_slice(&bytes).map_err(|e| RequestError::NotSent(e.to_string()))?;
+        let mut body: Value =
+            serde_json::from_slice(&bytes).map_err(|e| RequestError::NotSent(e.to_string()))?;
         if let Some(metadata) = body.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata.remove("resourceVersion");
         }
         parts.headers.remove(axum::http::header::CONTENT_LENGTH);
-        let answer = self.deliver(Request::from_parts(parts, body.to_string().into_bytes())).await?;
+        let answer = self
+            .deliver(Request::from_parts(parts, body.to_string().into_bytes()))
+            .await?;
         self.record_write(&body, &answer);
         Ok(answer)
     }
@@ -207,16 +298,32 @@ impl ApiTransport for SimTransport {
         if self.draw_fault(0.01, SimEvent::ApiUnreachable) {
             return Err(RequestError::NotSent("simulated".into()));
         }
-        if self.site.old_roles && NEWER_ROLES.iter().any(|list| request.uri().path().ends_with(list)) {
-            return Err(RequestError::Status { code: 403, message: "forbidden by the roles of an older release".into() });
+        if self.site.old_roles
+            && NEWER_ROLES
+                .iter()
+                .any(|list| request.uri().path().ends_with(list))
+        {
+            return Err(RequestError::Status {
+                code: 403,
+                message: "forbidden by the roles of an older release".into(),
+            });
         }
-        let is_dry_run = request.uri().query().is_some_and(|query| query.contains("dryRun"));
+        let is_dry_run = request
+            .uri()
+            .query()
+            .is_some_and(|query| query.contains("dryRun"));
         let is_access_review = request.uri().path().ends_with("/selfsubjectaccessreviews");
         if request.method() != Method::GET && !is_dry_run && !is_access_review {
             return self.write(request).await;
         }
         let slow = self.draw_fault(0.02, SimEvent::AnswerLost);
-        let delay_ms = self.draw(|rng| if slow { rng.random_range(CALL_MS..4_000) } else { rng.random_range(1..40) });
+        let delay_ms = self.draw(|rng| {
+            if slow {
+                rng.random_range(CALL_MS..4_000)
+            } else {
+                rng.random_range(1..40)
+            }
+        });
         self.within_deadline(async {
             executor::sleep_ms(delay_ms).await;
             self.deliver(request).await

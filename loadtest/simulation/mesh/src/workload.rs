@@ -27,19 +27,40 @@ pub struct Mesh {
 /// loads no embedding model.
 fn retriever() -> Result<Arc<Retriever>, String> {
     static RETRIEVER: OnceLock<Result<Arc<Retriever>, String>> = OnceLock::new();
-    RETRIEVER.get_or_init(|| Retriever::new(shipped(), None).map(Arc::new).map_err(|e| e.to_string())).clone()
+    RETRIEVER
+        .get_or_init(|| {
+            Retriever::new(shipped(), None)
+                .map(Arc::new)
+                .map_err(|e| e.to_string())
+        })
+        .clone()
 }
 
 impl Workload for Mesh {
     fn start(&self, world: &Arc<World>, seed: u64) {
         let retriever = match retriever() {
             Ok(retriever) => retriever,
-            Err(why) => return world.history().add_finding(Kind::Panic, format!("the shipped runbooks cannot be read: {why}")),
+            Err(why) => {
+                return world.history().add_finding(
+                    Kind::Panic,
+                    format!("the shipped runbooks cannot be read: {why}"),
+                );
+            }
         };
-        let site = Arc::new(Site::new(seed, world.options.chaos_ms as f64 / 1000.0, MACHINES));
+        let site = Arc::new(Site::new(
+            seed,
+            world.options.chaos_ms as f64 / 1000.0,
+            MACHINES,
+        ));
         *self.site.lock().unwrap_or_else(PoisonError::into_inner) = Some(site.clone());
         let rules = world.options.settings.limits.clone();
-        let context = RoleContext { world: world.clone(), site: site.clone(), retriever, rules, seed };
+        let context = RoleContext {
+            world: world.clone(),
+            site: site.clone(),
+            retriever,
+            rules,
+            seed,
+        };
         let mut number = 0;
         let mut client = |principal: Principal, name: &str| {
             number += 1;
@@ -47,35 +68,65 @@ impl Workload for Mesh {
         };
         // Depending on the seed, no engine, every engine, or every engine except that of SRE
         // fabricates its diagnoses.
-        let fabricates = move |kind: AgentKind| seed % 3 == 1 || (seed % 3 == 2 && kind != AgentKind::Sre);
+        let fabricates =
+            move |kind: AgentKind| seed % 3 == 1 || (seed % 3 == 2 && kind != AgentKind::Sre);
         for kind in AgentKind::ALL {
             let context = context.clone();
-            world.spawn_caller(supervise(world.clone(), seed ^ (kind as u64), move |incarnation| {
-                context.clone().agent(kind, fabricates(kind), incarnation)
-            }));
+            world.spawn_caller(supervise(
+                world.clone(),
+                seed ^ (kind as u64),
+                move |incarnation| context.clone().agent(kind, fabricates(kind), incarnation),
+            ));
             let name = format!("rogue-{kind}");
-            world.spawn_caller(rogue::agent(client(Principal::Agent(kind), &name), site.clone(), kind, seed));
+            world.spawn_caller(rogue::agent(
+                client(Principal::Agent(kind), &name),
+                site.clone(),
+                kind,
+                seed,
+            ));
         }
         for n in 1..=2 {
             let of = context.clone();
-            world.spawn_caller(supervise(world.clone(), seed ^ (n << 8), move |incarnation| of.clone().observer(n, incarnation)));
+            world.spawn_caller(supervise(
+                world.clone(),
+                seed ^ (n << 8),
+                move |incarnation| of.clone().observer(n, incarnation),
+            ));
         }
         for n in 0..MACHINES {
             let of = context.clone();
-            world.spawn_caller(supervise(world.clone(), seed ^ ((n as u64 + 1) << 16), move |incarnation| {
-                of.clone().actuator(n, incarnation)
-            }));
+            world.spawn_caller(supervise(
+                world.clone(),
+                seed ^ ((n as u64 + 1) << 16),
+                move |incarnation| of.clone().actuator(n, incarnation),
+            ));
         }
         world.history().count_event(SimEvent::RoleDoubled);
         world.spawn_caller(operator::run(client(Principal::Human("kim".into()), "kim")));
-        world.spawn_caller(rogue::approver(client(Principal::Human("mallory".into()), "mallory")));
-        world.spawn_caller(leaseholder::run(client(Principal::Human("holder".into()), "holder")));
-        world.spawn_caller(foreign::run(client(Principal::Human("other".into()), "other"), site.clone()));
-        world.spawn_caller(telemetry::run(client(Principal::Human("exporter".into()), "exporter"), site));
+        world.spawn_caller(rogue::approver(client(
+            Principal::Human("mallory".into()),
+            "mallory",
+        )));
+        world.spawn_caller(leaseholder::run(client(
+            Principal::Human("holder".into()),
+            "holder",
+        )));
+        world.spawn_caller(foreign::run(
+            client(Principal::Human("other".into()), "other"),
+            site.clone(),
+        ));
+        world.spawn_caller(telemetry::run(
+            client(Principal::Human("exporter".into()), "exporter"),
+            site,
+        ));
     }
 
     fn check(&self, history: &mut History, world: &World) {
-        let site = self.site.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let site = self
+            .site
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
         if let Some(site) = site {
             let landed = world.fleet().landed.clone();
             for finding in checks::check(history, &world.options, &site, &landed) {

@@ -11,14 +11,22 @@ const RANDOM_SEEDS: u64 = 8;
 
 fn print_findings(outcome: &Outcome) {
     for finding in &outcome.findings {
-        println!("seed {}: {}", outcome.seed, finding.to_string().chars().take(1_000).collect::<String>());
+        println!(
+            "seed {}: {}",
+            outcome.seed,
+            finding.to_string().chars().take(1_000).collect::<String>()
+        );
     }
 }
 
 fn run(seeds: &[u64]) -> Summary {
     let summary = run_seeds(seeds, print_findings);
     println!("{}", serde_json::to_string(&summary).unwrap());
-    assert_eq!(summary.failed_seeds, Vec::<u64>::new(), "to reproduce: picket sim mesh --seeds 1 --from SEED --trace FILE");
+    assert_eq!(
+        summary.failed_seeds,
+        Vec::<u64>::new(),
+        "to reproduce: picket sim mesh --seeds 1 --from SEED --trace FILE"
+    );
     summary
 }
 
@@ -27,8 +35,16 @@ fn run(seeds: &[u64]) -> Summary {
 #[test]
 fn fixed_seeds_pass_and_cover_every_mesh_fault() {
     let summary = run(&FIXED.collect::<Vec<_>>());
-    let missing: Vec<_> = picket_coordinator_simulation::SimEvent::MESH.into_iter().filter(|h| summary.happened[h] == 0).collect();
-    assert_eq!(missing, vec![], "these never happened: {:?}", summary.happened);
+    let missing: Vec<_> = picket_coordinator_simulation::SimEvent::MESH
+        .into_iter()
+        .filter(|h| summary.happened[h] == 0)
+        .collect();
+    assert_eq!(
+        missing,
+        vec![],
+        "these never happened: {:?}",
+        summary.happened
+    );
 }
 
 /// `PICKET_SIM_FROM` and `PICKET_SIM_SEEDS` select other seeds. `PICKET_SIM_TRACE` names a file for
@@ -39,7 +55,8 @@ fn random_seeds_pass() {
     let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEEDS);
     // The only random number that a replay does not repeat. It selects the seeds, and
     // failing seeds are printed.
-    let drawn = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0)).random_range(0..1 << 40);
+    let drawn = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0))
+        .random_range(0..1 << 40);
     let from = chosen("PICKET_SIM_FROM").unwrap_or(drawn);
     println!("{count} seeds from {from}");
     if let Ok(path) = std::env::var("PICKET_SIM_TRACE") {
@@ -52,6 +69,11 @@ fn random_seeds_pass() {
 fn two_runs_of_one_seed_write_the_same_trace() {
     let (first, second) = (run_seed(3, true), run_seed(3, true));
     assert!(first.entries > 200, "only {} entries", first.entries);
-    let different = first.trace.lines().zip(second.trace.lines()).enumerate().find(|(_, (a, b))| a != b);
+    let different = first
+        .trace
+        .lines()
+        .zip(second.trace.lines())
+        .enumerate()
+        .find(|(_, (a, b))| a != b);
     assert!(first.trace == second.trace, "{different:?}");
 }

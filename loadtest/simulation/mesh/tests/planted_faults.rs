@@ -19,17 +19,34 @@ enum PlantedFault {
 
 use PlantedFault::{PermitUnverified, Port, Rule};
 
-/// Each fault, with the invariants that may reveal it and the first seed to try. That seed is known to find the fault, which keeps the test fast.
+/// Each fault, with the invariants that may reveal it and the first seed to try. That seed is known
+/// to find the fault, which keeps the test fast.
 const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
-    (Rule(rule::Fault::BudgetOutsideCommand), &[Invariant::I4], 32),
+    (
+        Rule(rule::Fault::BudgetOutsideCommand),
+        &[Invariant::I4],
+        32,
+    ),
     (Rule(rule::Fault::PermitReused), &[Invariant::I9], 1),
     (PermitUnverified, &[Invariant::I9], 9),
     (Port(planted::Fault::MonitorSkipped), &[Invariant::I10], 1),
     (Port(planted::Fault::TokenNotStamped), &[Invariant::I3], 1),
-    (Rule(rule::Fault::ApprovalOfAnotherDigest), &[Invariant::I7], 2),
+    (
+        Rule(rule::Fault::ApprovalOfAnotherDigest),
+        &[Invariant::I7],
+        2,
+    ),
     (Port(planted::Fault::AbsenceFromRead), &[Invariant::I6], 86),
-    (Port(planted::Fault::TargetReadAfterClaim), &[Invariant::I8], 2),
-    (Port(planted::Fault::ResumeWrites), &[Invariant::I6, Invariant::I8], 3),
+    (
+        Port(planted::Fault::TargetReadAfterClaim),
+        &[Invariant::I8],
+        2,
+    ),
+    (
+        Port(planted::Fault::ResumeWrites),
+        &[Invariant::I6, Invariant::I8],
+        3,
+    ),
     (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 33),
     (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 10),
     (Port(planted::Fault::AuditAfterClaim), &[Invariant::I8], 1),
@@ -54,7 +71,11 @@ fn find_seed(fault: PlantedFault, invariants: &[Invariant], first: u64) -> Optio
         plant(Some(fault));
         let outcome = run_seed(seed, false);
         plant(None);
-        let found = outcome.findings.iter().find(|f| invariants.iter().any(|invariant| f.kind == Kind::Invariant(*invariant)))?;
+        let found = outcome.findings.iter().find(|f| {
+            invariants
+                .iter()
+                .any(|invariant| f.kind == Kind::Invariant(*invariant))
+        })?;
         Some((seed, found.to_string().chars().take(200).collect()))
     })
 }
@@ -63,7 +84,10 @@ fn find_seed(fault: PlantedFault, invariants: &[Invariant], first: u64) -> Optio
 #[test]
 fn every_planted_fault_violates_its_invariant() {
     let chosen = std::env::var("PICKET_SIM_FAULT").unwrap_or_default();
-    let faults: Vec<_> = FAULTS.into_iter().filter(|(fault, ..)| format!("{fault:?}").contains(&chosen)).collect();
+    let faults: Vec<_> = FAULTS
+        .into_iter()
+        .filter(|(fault, ..)| format!("{fault:?}").contains(&chosen))
+        .collect();
     // Faults are planted per thread, so several can be tested at once.
     let missed: Vec<String> = std::thread::scope(|scope| {
         let searches: Vec<_> = faults
@@ -78,7 +102,14 @@ fn every_planted_fault_violates_its_invariant() {
                 })
             })
             .collect();
-        searches.into_iter().filter_map(|search| search.join().unwrap()).collect()
+        searches
+            .into_iter()
+            .filter_map(|search| search.join().unwrap())
+            .collect()
     });
-    assert_eq!(missed, Vec::<String>::new(), "not found within {SEEDS_MAX} seeds");
+    assert_eq!(
+        missed,
+        Vec::<String>::new(),
+        "not found within {SEEDS_MAX} seeds"
+    );
 }

@@ -70,7 +70,8 @@ pub async fn run_cycles<S: LeaseService>(services: Vec<S>, load: &Load) -> Cycle
     let mut running = JoinSet::new();
     for (number, service) in services.into_iter().enumerate() {
         let run = load.run.clone();
-        running.spawn(async move { client(service, &format!("{run}-{number}"), from, until).await });
+        running
+            .spawn(async move { client(service, &format!("{run}-{number}"), from, until).await });
     }
     let mut all = Tally::default();
     while let Some(ended) = running.join_next().await {
@@ -164,18 +165,36 @@ mod tests {
 
         async fn release(&self, name: &str, held: String) -> Result<(), String> {
             assert_eq!(name, held);
-            if self.held.lock().unwrap().remove(name) { Ok(()) } else { Err("not held".to_owned()) }
+            if self.held.lock().unwrap().remove(name) {
+                Ok(())
+            } else {
+                Err("not held".to_owned())
+            }
         }
     }
 
     #[tokio::test]
     async fn clients_continue_after_error() {
         let fake = FakeService::default();
-        let load = Load { run: "r".to_owned(), warm_up: Duration::from_millis(20), length: Duration::from_millis(200) };
+        let load = Load {
+            run: "r".to_owned(),
+            warm_up: Duration::from_millis(20),
+            length: Duration::from_millis(200),
+        };
         let report = run_cycles(vec![fake.clone(), fake.clone()], &load).await;
         assert_eq!((report.clients, report.errors), (2, 1), "{report:?}");
-        assert!(report.cycles > 10 && report.cycles_per_s == report.cycles as f64 / 0.2, "{report:?}");
-        assert!(report.acquire_p50_ms >= 2.0 && report.acquire_p99_ms >= report.acquire_p50_ms, "{report:?}");
-        assert_eq!(fake.held.lock().unwrap().len(), 1, "only the lease with the lost response stays held");
+        assert!(
+            report.cycles > 10 && report.cycles_per_s == report.cycles as f64 / 0.2,
+            "{report:?}"
+        );
+        assert!(
+            report.acquire_p50_ms >= 2.0 && report.acquire_p99_ms >= report.acquire_p50_ms,
+            "{report:?}"
+        );
+        assert_eq!(
+            fake.held.lock().unwrap().len(),
+            1,
+            "only the lease with the lost response stays held"
+        );
     }
 }

@@ -13,10 +13,12 @@ pub struct FailoverReport {
     pub failed_attempts: u64,
 }
 
-/// Runs cycles for `before` to open the connections, calls `kill`, and waits until an acquire succeeds.
+/// Runs cycles for `before` to open the connections, calls `kill`, and waits until an acquire
+/// succeeds.
 ///
 /// # Errors
-/// Returns an error if a call fails before the kill, or if no acquire succeeds within `time_limit` after it.
+/// Returns an error if a call fails before the kill, or if no acquire succeeds within `time_limit`
+/// after it.
 pub async fn measure_failover<S: LeaseService>(
     service: &S,
     run: &str,
@@ -40,13 +42,20 @@ pub async fn measure_failover<S: LeaseService>(
             Ok(Ok(held)) => {
                 let failover_ms = killed.elapsed().as_secs_f64() * 1000.0;
                 service.release(&name, held).await?;
-                return Ok(FailoverReport { failover_ms, failed_attempts });
+                return Ok(FailoverReport {
+                    failover_ms,
+                    failed_attempts,
+                });
             }
             Ok(Err(_)) => {
                 failed_attempts += 1;
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
-            Err(_) => return Err(format!("no lease was acquired within {time_limit:?} after the kill")),
+            Err(_) => {
+                return Err(format!(
+                    "no lease was acquired within {time_limit:?} after the kill"
+                ));
+            }
         }
     }
 }

@@ -18,7 +18,11 @@ pub struct FillReport {
 ///
 /// # Errors
 /// Returns the error of the first failed acquire.
-pub async fn fill<S: LeaseService>(services: Vec<S>, run: &str, count: usize) -> Result<FillReport, String> {
+pub async fn fill<S: LeaseService>(
+    services: Vec<S>,
+    run: &str,
+    count: usize,
+) -> Result<FillReport, String> {
     let begun = Instant::now();
     let next = Arc::new(AtomicUsize::new(0));
     let mut running: JoinSet<Result<(), String>> = JoinSet::new();
@@ -37,5 +41,8 @@ pub async fn fill<S: LeaseService>(services: Vec<S>, run: &str, count: usize) ->
     while let Some(ended) = running.join_next().await {
         ended.map_err(|e| e.to_string())??;
     }
-    Ok(FillReport { leases: count, seconds: begun.elapsed().as_secs_f64() })
+    Ok(FillReport {
+        leases: count,
+        seconds: begun.elapsed().as_secs_f64(),
+    })
 }

@@ -8,7 +8,8 @@ pub(super) struct Latencies(Vec<u32>);
 
 impl Latencies {
     pub(super) fn record(&mut self, took: Duration) {
-        self.0.push(u32::try_from(took.as_micros()).unwrap_or(u32::MAX));
+        self.0
+            .push(u32::try_from(took.as_micros()).unwrap_or(u32::MAX));
     }
 
     pub(super) fn merge(&mut self, other: Self) {
@@ -22,7 +23,10 @@ impl Latencies {
     /// Returns the nearest-rank percentile, or `None` if there are no samples. Call `sort` first.
     pub(super) fn percentile_ms(&self, share: f64) -> Option<f64> {
         let rank = (share * self.0.len() as f64).ceil().max(1.0) as usize;
-        self.0.get(rank - 1).or_else(|| self.0.last()).map(|us| f64::from(*us) / 1000.0)
+        self.0
+            .get(rank - 1)
+            .or_else(|| self.0.last())
+            .map(|us| f64::from(*us) / 1000.0)
     }
 }
 

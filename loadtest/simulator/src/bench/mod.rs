@@ -19,5 +19,9 @@ pub trait LeaseService: Send + Sync + 'static {
     /// Acquires a free lease. After an error, the lease may or may not be held.
     fn acquire(&self, name: &str) -> impl Future<Output = Result<Self::Handle, String>> + Send;
 
-    fn release(&self, name: &str, held: Self::Handle) -> impl Future<Output = Result<(), String>> + Send;
+    fn release(
+        &self,
+        name: &str,
+        held: Self::Handle,
+    ) -> impl Future<Output = Result<(), String>> + Send;
 }

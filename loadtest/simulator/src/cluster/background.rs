@@ -1,5 +1,5 @@
-//! Simulates workloads that serve no requests: an agent on every node, and scheduled jobs. Collectors measure their pods like all
-//! others.
+//! Simulates workloads that serve no requests: an agent on every node, and scheduled jobs.
+//! Collectors measure their pods like all others.
 
 use super::SimCluster;
 use crate::store::{ObjectKey, hash_text};
@@ -175,7 +175,10 @@ impl SimCluster {
 
     fn start_background_pod(&mut self, mut pod: BackgroundPod, owner: &Value) {
         let made = self.create_object(pod.object(owner));
-        made["metadata"]["uid"].as_str().unwrap_or_default().clone_into(&mut pod.uid);
+        made["metadata"]["uid"]
+            .as_str()
+            .unwrap_or_default()
+            .clone_into(&mut pod.uid);
         self.background.pods.push(pod);
     }
 
@@ -201,7 +204,12 @@ impl SimCluster {
                 self.add_load(at, plan.loads.1);
             }
         }
-        for pod in self.background.pods.iter_mut().filter(|pod| !pod.is_finished) {
+        for pod in self
+            .background
+            .pods
+            .iter_mut()
+            .filter(|pod| !pod.is_finished)
+        {
             pod.cpu_s += pod.cores;
         }
     }
@@ -209,7 +217,10 @@ impl SimCluster {
     fn start_job(&mut self, place: usize) {
         let plan = &CRON_JOBS[place];
         let cron_job = ObjectKey::new("batch/v1", "CronJob", plan.namespace, plan.name);
-        let uid = self.store.get(&cron_job).map_or(Value::Null, |object| object["metadata"]["uid"].clone());
+        let uid = self
+            .store
+            .get(&cron_job)
+            .map_or(Value::Null, |object| object["metadata"]["uid"].clone());
         let name = format!("{}-{}", plan.name, self.now.0 / 60_000);
         let job = self.create_object(json!({
             "apiVersion": "batch/v1",
@@ -241,9 +252,20 @@ impl SimCluster {
     fn end_job(&mut self, place: usize) {
         let (plan, ended) = (&CRON_JOBS[place], self.now.to_rfc3339());
         let is_own = |pod: &BackgroundPod| pod.job.as_ref().is_some_and(|(_, of)| *of == place);
-        let job_key =
-            |pod: &BackgroundPod| ObjectKey::new("batch/v1", "Job", pod.namespace, pod.job.as_ref().map_or("", |(name, _)| name.as_str()));
-        for pod in self.background.pods.iter_mut().filter(|pod| is_own(pod) && !pod.is_finished) {
+        let job_key = |pod: &BackgroundPod| {
+            ObjectKey::new(
+                "batch/v1",
+                "Job",
+                pod.namespace,
+                pod.job.as_ref().map_or("", |(name, _)| name.as_str()),
+            )
+        };
+        for pod in self
+            .background
+            .pods
+            .iter_mut()
+            .filter(|pod| is_own(pod) && !pod.is_finished)
+        {
             pod.is_finished = true;
             self.store.update(&ObjectKey::new("v1", "Pod", pod.namespace, &pod.name), |object| {
                 let started = object["status"]["startTime"].clone();
@@ -259,10 +281,18 @@ impl SimCluster {
                 job["status"] = json!({"succeeded": 1, "completionTime": ended, "conditions": [{"type": "Complete", "status": "True"}]});
             });
         }
-        self.store.update(&ObjectKey::new("batch/v1", "CronJob", plan.namespace, plan.name), |cron_job| {
-            cron_job["status"]["lastSuccessfulTime"] = json!(ended);
-        });
-        let kept = self.background.pods.iter().filter(|pod| is_own(pod)).count();
+        self.store.update(
+            &ObjectKey::new("batch/v1", "CronJob", plan.namespace, plan.name),
+            |cron_job| {
+                cron_job["status"]["lastSuccessfulTime"] = json!(ended);
+            },
+        );
+        let kept = self
+            .background
+            .pods
+            .iter()
+            .filter(|pod| is_own(pod))
+            .count();
         let mut surplus = kept.saturating_sub(HISTORY_MAX);
         let (store, pods) = (&mut self.store, &mut self.background.pods);
         pods.retain(|pod| {
@@ -281,7 +311,9 @@ impl SimCluster {
 fn name_suffix(text: &str) -> String {
     const LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let hash = hash_text(text);
-    (0..5).map(|place| char::from(LETTERS[(hash >> (8 * place)) as usize % LETTERS.len()])).collect()
+    (0..5)
+        .map(|place| char::from(LETTERS[(hash >> (8 * place)) as usize % LETTERS.len()]))
+        .collect()
 }
 
 #[cfg(test)]
@@ -293,17 +325,31 @@ mod tests {
 
     #[test]
     fn runs_jobs_on_schedule_and_prunes_old_ones() {
-        let parameters = SimParameters { emitter: Some(Emitter::Every60s), ..SimParameters::default() };
+        let parameters = SimParameters {
+            emitter: Some(Emitter::Every60s),
+            ..SimParameters::default()
+        };
         let mut cluster = SimCluster::new("east", 1, Timestamp(1_767_600_000_000), parameters);
         let mut running = 0;
         for second in (10..=5_400).step_by(10) {
             cluster.advance(Timestamp(1_767_600_000_000 + second * 1_000));
-            running += cluster.background.pods.iter().filter(|pod| pod.job.is_some() && !pod.is_finished).count() * 10;
+            running += cluster
+                .background
+                .pods
+                .iter()
+                .filter(|pod| pod.job.is_some() && !pod.is_finished)
+                .count()
+                * 10;
         }
         // Six runs of `price-sync`, 90 s each.
         assert_eq!(running, 540);
         assert_eq!(cluster.store.list("batch/v1", "Job", None).len(), 3);
         let pods = cluster.store.list("v1", "Pod", Some("shop"));
-        assert_eq!(pods.iter().filter(|pod| pod["status"]["phase"] == "Succeeded").count(), 3);
+        assert_eq!(
+            pods.iter()
+                .filter(|pod| pod["status"]["phase"] == "Succeeded")
+                .count(),
+            3
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Simulates the controllers of a Kubernetes cluster for rollouts, containers, volumes, certificates and network policies.
+//! Simulates the controllers of a Kubernetes cluster for rollouts, containers, volumes,
+//! certificates and network policies.
 
 use super::pod::{Phase, Pod, PodEffect};
 use super::{LogLine, SimCluster};
@@ -41,7 +42,12 @@ impl SimCluster {
                 self.roll_out(at);
                 self.make_pods_ready(at);
             }
-            for name in self.services[at].pods.iter().map(|p| p.name.clone()).collect::<Vec<_>>() {
+            for name in self.services[at]
+                .pods
+                .iter()
+                .map(|p| p.name.clone())
+                .collect::<Vec<_>>()
+            {
                 self.write_pod(at, &name);
             }
             self.write_deployment_status(at);
@@ -58,7 +64,9 @@ impl SimCluster {
     }
 
     fn read_network_policies(&mut self) {
-        let policies = self.store.list("networking.k8s.io/v1", "NetworkPolicy", None);
+        let policies = self
+            .store
+            .list("networking.k8s.io/v1", "NetworkPolicy", None);
         for service in &mut self.services {
             service.quarantined = policies.iter().any(|policy| {
                 policy["metadata"]["namespace"] == service.spec.namespace
@@ -70,7 +78,9 @@ impl SimCluster {
 
     fn notice_deleted_pods(&mut self, at: usize) {
         let (store, service) = (&self.store, &mut self.services[at]);
-        service.pods.retain(|pod| store.get(&pod.key(&service.spec)).is_some());
+        service
+            .pods
+            .retain(|pod| store.get(&pod.key(&service.spec)).is_some());
     }
 
     fn random_delay_ms(&mut self, range: (f64, f64)) -> i64 {
@@ -82,12 +92,17 @@ impl SimCluster {
         for index in 0..self.services[at].pods.len() {
             let pod = &self.services[at].pods[index];
             let (name, image) = (pod.name.clone(), pod.image.clone());
-            let memory_full = pod.ready() && pod.memory_limit_bytes > 0.0 && pod.memory_bytes >= pod.memory_limit_bytes;
+            let memory_full = pod.ready()
+                && pod.memory_limit_bytes > 0.0
+                && pod.memory_bytes >= pod.memory_limit_bytes;
             match pod.phase {
                 Phase::Starting(until) if until <= self.now => {
                     if self.image_does_not_start(&image) {
                         self.crash(at, index, "Error");
-                        let back_off = format!("Back-off restarting failed container {} in pod {name}", self.services[at].spec.name);
+                        let back_off = format!(
+                            "Back-off restarting failed container {} in pod {name}",
+                            self.services[at].spec.name
+                        );
                         self.event(at, Some(name.clone()), 13, "BackOff", back_off, None);
                     } else {
                         let now = self.now;
@@ -104,8 +119,10 @@ impl SimCluster {
                 }
                 Phase::Ready if memory_full => {
                     self.crash(at, index, "OOMKilled");
-                    let killed =
-                        format!("Memory cgroup out of memory: killed process of container {} in pod {name}", self.services[at].spec.name);
+                    let killed = format!(
+                        "Memory cgroup out of memory: killed process of container {} in pod {name}",
+                        self.services[at].spec.name
+                    );
                     self.event(at, Some(name.clone()), 17, "OOMKilling", killed, None);
                     self.write_pod(at, &name);
                 }
@@ -146,7 +163,15 @@ impl SimCluster {
         body: String,
         revision: Option<i64>,
     ) {
-        self.log(LogLine { at: self.now, service: at, pod, severity, body, reason: Some(reason), revision });
+        self.log(LogLine {
+            at: self.now,
+            service: at,
+            pod,
+            severity,
+            body,
+            reason: Some(reason),
+            revision,
+        });
     }
 
     /// Simulates the Deployment controller and its `ReplicaSet`s.
@@ -160,17 +185,36 @@ impl SimCluster {
             return;
         };
         let service = &mut self.services[at];
-        let is_unchanged = service.read_from.as_ref().is_some_and(|read| Arc::ptr_eq(read, &deployment));
-        let known = service.deployment.as_ref().filter(|_| is_unchanged).cloned();
+        let is_unchanged = service
+            .read_from
+            .as_ref()
+            .is_some_and(|read| Arc::ptr_eq(read, &deployment));
+        let known = service
+            .deployment
+            .as_ref()
+            .filter(|_| is_unchanged)
+            .cloned();
         let view = known.unwrap_or_else(|| DeploymentView::of(&deployment));
         service.read_from = Some(deployment.clone());
         if spec.controller == Controller::StatefulSet {
             return self.roll_out_stateful_set(at, &deployment, &view);
         }
-        if self.services[at].deployment.as_ref().is_none_or(|d| d.template_hash != view.template_hash) {
+        if self.services[at]
+            .deployment
+            .as_ref()
+            .is_none_or(|d| d.template_hash != view.template_hash)
+        {
             self.new_revision(at, &deployment, &view);
-        } else if let Some(before) = self.services[at].deployment.as_ref().map(|d| d.replicas).filter(|before| *before != view.replicas) {
-            let body = format!("Scaled {} from {before} to {} replicas", spec.name, view.replicas);
+        } else if let Some(before) = self.services[at]
+            .deployment
+            .as_ref()
+            .map(|d| d.replicas)
+            .filter(|before| *before != view.replicas)
+        {
+            let body = format!(
+                "Scaled {} from {before} to {} replicas",
+                spec.name, view.replicas
+            );
             self.event(at, None, 9, "SuccessfulRescale", body, None);
         }
         self.services[at].deployment = Some(view.clone());
@@ -179,35 +223,65 @@ impl SimCluster {
         let is_new = |pod: &Pod| pod.template_hash == view.template_hash;
         let pods = &self.services[at].pods;
         let mut gone: Vec<String> = Vec::new();
-        // Remove old pods that are not ready first, then other old pods while enough pods remain available. Remove new pods only to scale
-        // down.
-        gone.extend(pods.iter().filter(|p| !is_new(p) && !p.ready()).map(|p| p.name.clone()));
+        // Remove old pods that are not ready first, then other old pods while enough pods remain
+        // available. Remove new pods only to scale down.
+        gone.extend(
+            pods.iter()
+                .filter(|p| !is_new(p) && !p.ready())
+                .map(|p| p.name.clone()),
+        );
         let available = pods.iter().filter(|p| p.ready()).count() as u32;
         let floor = desired.saturating_sub(view.max_unavailable);
         let spare = available.saturating_sub(floor) as usize;
         let new_count = pods.iter().filter(|p| is_new(p)).count() as u32;
-        let old_ready: Vec<_> = pods.iter().filter(|p| !is_new(p) && p.ready()).map(|p| p.name.clone()).collect();
+        let old_ready: Vec<_> = pods
+            .iter()
+            .filter(|p| !is_new(p) && p.ready())
+            .map(|p| p.name.clone())
+            .collect();
         let over_new = new_count.saturating_sub(desired) as usize;
         gone.extend(old_ready.into_iter().take(spare));
         let mut by_readiness: Vec<_> = pods.iter().filter(|p| is_new(p)).collect();
         by_readiness.sort_by_key(|p| (p.ready(), std::cmp::Reverse(p.created_at)));
         gone.extend(by_readiness.iter().take(over_new).map(|p| p.name.clone()));
         for name in &gone {
-            let _ = self.store.delete(&ObjectKey::new("v1", "Pod", spec.namespace, name), None);
+            let _ = self
+                .store
+                .delete(&ObjectKey::new("v1", "Pod", spec.namespace, name), None);
         }
         self.services[at].pods.retain(|p| !gone.contains(&p.name));
         let total = self.services[at].pods.len() as u32;
         let new_count = self.services[at].pods.iter().filter(|p| is_new(p)).count() as u32;
         let room = (desired + view.max_surge).saturating_sub(total);
         for _ in 0..room.min(desired.saturating_sub(new_count)) {
-            let suffix: String = (0..5).map(|_| char::from(LETTERS[self.streams.controllers.random_range(0..LETTERS.len())])).collect();
-            let owner = self.store.get(&ObjectKey::new("apps/v1", "ReplicaSet", spec.namespace, &replica_set)).cloned().unwrap_or_default();
-            self.create_pod(at, &view, &deployment["spec"]["template"], &owner, format!("{replica_set}-{suffix}"));
+            let suffix: String = (0..5)
+                .map(|_| {
+                    char::from(LETTERS[self.streams.controllers.random_range(0..LETTERS.len())])
+                })
+                .collect();
+            let owner = self
+                .store
+                .get(&ObjectKey::new(
+                    "apps/v1",
+                    "ReplicaSet",
+                    spec.namespace,
+                    &replica_set,
+                ))
+                .cloned()
+                .unwrap_or_default();
+            self.create_pod(
+                at,
+                &view,
+                &deployment["spec"]["template"],
+                &owner,
+                format!("{replica_set}-{suffix}"),
+            );
         }
         self.write_replica_sets(at);
     }
 
-    /// Handles a changed pod template: creates its `ReplicaSet`, or assigns a new revision to an existing one.
+    /// Handles a changed pod template: creates its `ReplicaSet`, or assigns a new revision to an
+    /// existing one.
     fn new_revision(&mut self, at: usize, deployment: &Value, view: &DeploymentView) {
         let spec = self.services[at].spec.clone();
         let name = format!("{}-{}", spec.name, view.template_hash);
@@ -215,7 +289,9 @@ impl SimCluster {
         let revision = self.services[at].revision + 1;
         self.services[at].revision = revision;
         if self.store.get(&key).is_some() {
-            self.store.update(&key, |set| set["metadata"]["annotations"][REVISION] = json!(revision.to_string()));
+            self.store.update(&key, |set| {
+                set["metadata"]["annotations"][REVISION] = json!(revision.to_string())
+            });
         } else {
             let mut template = deployment["spec"]["template"].clone();
             template["metadata"]["labels"][POD_TEMPLATE_HASH] = json!(view.template_hash);
@@ -245,25 +321,39 @@ impl SimCluster {
                 tracing::error!(%error, service = spec.name, "cannot create a ReplicaSet");
             }
         }
-        self.store.update_status(&objects::deployment_key(&spec), |object| {
-            object["metadata"]["annotations"][REVISION] = json!(revision.to_string());
-        });
-        let body = format!("Scaled up replica set {name} of {}: revision {revision} ({})", spec.name, objects::version_of(&view.image));
+        self.store
+            .update_status(&objects::deployment_key(&spec), |object| {
+                object["metadata"]["annotations"][REVISION] = json!(revision.to_string());
+            });
+        let body = format!(
+            "Scaled up replica set {name} of {}: revision {revision} ({})",
+            spec.name,
+            objects::version_of(&view.image)
+        );
         self.event(at, None, 9, "ScalingReplicaSet", body, Some(revision));
         self.prune_history(at);
     }
 
     fn replica_sets_of(&self, at: usize) -> Vec<Arc<Value>> {
         let spec = &self.services[at].spec;
-        let sets = self.store.list("apps/v1", "ReplicaSet", Some(spec.namespace));
-        sets.into_iter().filter(|set| set["metadata"]["labels"]["app"] == spec.name).collect()
+        let sets = self
+            .store
+            .list("apps/v1", "ReplicaSet", Some(spec.namespace));
+        sets.into_iter()
+            .filter(|set| set["metadata"]["labels"]["app"] == spec.name)
+            .collect()
     }
 
     fn prune_history(&mut self, at: usize) {
         let mut sets: Vec<_> = self
             .replica_sets_of(at)
             .iter()
-            .filter_map(|set| Some((objects::annotation(set, REVISION)?.parse::<i64>().ok()?, ObjectKey::of(set)?)))
+            .filter_map(|set| {
+                Some((
+                    objects::annotation(set, REVISION)?.parse::<i64>().ok()?,
+                    ObjectKey::of(set)?,
+                ))
+            })
             .collect();
         sets.sort_by_key(|(revision, _)| *revision);
         let surplus = sets.len().saturating_sub(HISTORY_MAX + 1);
@@ -273,17 +363,31 @@ impl SimCluster {
     }
 
     /// Creates a pod. `owner` is its `ReplicaSet` or `StatefulSet`.
-    pub(super) fn create_pod(&mut self, at: usize, view: &DeploymentView, template: &Value, owner: &Value, name: String) {
+    pub(super) fn create_pod(
+        &mut self,
+        at: usize,
+        view: &DeploymentView,
+        template: &Value,
+        owner: &Value,
+        name: String,
+    ) {
         let start = self.random_delay_ms(self.parameters.pod_start_s);
         let node = self.least_used_node(at);
         let spec = self.services[at].spec.clone();
-        let limit = view.memory_limit_bytes.unwrap_or(f64::from(spec.memory_limit_mib) * 1_048_576.0);
+        let limit = view
+            .memory_limit_bytes
+            .unwrap_or(f64::from(spec.memory_limit_mib) * 1_048_576.0);
         let pod = Pod {
             name,
             uid: String::new(),
             template_hash: view.template_hash.clone(),
             replica_set: (owner["kind"] == "ReplicaSet").then(|| {
-                let named = |key: &str| owner["metadata"][key].as_str().unwrap_or_default().to_owned();
+                let named = |key: &str| {
+                    owner["metadata"][key]
+                        .as_str()
+                        .unwrap_or_default()
+                        .to_owned()
+                };
                 (named("name"), named("uid"))
             }),
             node,
@@ -310,25 +414,53 @@ impl SimCluster {
         };
         match self.store.create(pod.object(&spec, template, owner)) {
             Ok(made) => {
-                let uid = made["metadata"]["uid"].as_str().unwrap_or_default().to_owned();
+                let uid = made["metadata"]["uid"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .to_owned();
                 self.services[at].pods.push(Pod { uid, ..pod });
             }
             Err(error) => tracing::error!(%error, "cannot create a pod"),
         }
     }
 
-    /// Returns the node with the fewest pods of this service. If there are several, returns the one with the fewest pods in total.
+    /// Returns the node with the fewest pods of this service. If there are several, returns the one
+    /// with the fewest pods in total.
     fn least_used_node(&self, at: usize) -> &'static str {
-        let all = |node: &str| self.services.iter().flat_map(|s| &s.pods).filter(|p| p.node == node).count();
-        let own = |node: &str| self.services[at].pods.iter().filter(|p| p.node == node).count();
-        NODES.iter().min_by_key(|node| (own(node), all(node), **node)).copied().unwrap_or(NODES[0])
+        let all = |node: &str| {
+            self.services
+                .iter()
+                .flat_map(|s| &s.pods)
+                .filter(|p| p.node == node)
+                .count()
+        };
+        let own = |node: &str| {
+            self.services[at]
+                .pods
+                .iter()
+                .filter(|p| p.node == node)
+                .count()
+        };
+        NODES
+            .iter()
+            .min_by_key(|node| (own(node), all(node), **node))
+            .copied()
+            .unwrap_or(NODES[0])
     }
 
     fn write_replica_sets(&mut self, at: usize) {
         for set in self.replica_sets_of(at) {
-            let Some(key) = ObjectKey::of(&set) else { continue };
-            let hash = set["metadata"]["labels"][POD_TEMPLATE_HASH].as_str().unwrap_or_default();
-            let pods: Vec<_> = self.services[at].pods.iter().filter(|p| p.template_hash == hash).collect();
+            let Some(key) = ObjectKey::of(&set) else {
+                continue;
+            };
+            let hash = set["metadata"]["labels"][POD_TEMPLATE_HASH]
+                .as_str()
+                .unwrap_or_default();
+            let pods: Vec<_> = self.services[at]
+                .pods
+                .iter()
+                .filter(|p| p.template_hash == hash)
+                .collect();
             let ready = pods.iter().filter(|p| p.ready()).count();
             let count = pods.len();
             if set["spec"]["replicas"] != json!(count)
@@ -355,18 +487,34 @@ impl SimCluster {
 
     fn write_deployment_status(&mut self, at: usize) {
         let service = &mut self.services[at];
-        let Some(view) = &service.deployment else { return };
+        let Some(view) = &service.deployment else {
+            return;
+        };
         let total = service.pods.len() as u32;
-        let updated = service.pods.iter().filter(|p| p.template_hash == view.template_hash).count() as u32;
+        let updated = service
+            .pods
+            .iter()
+            .filter(|p| p.template_hash == view.template_hash)
+            .count() as u32;
         let ready = service.pods.iter().filter(|p| p.ready()).count() as u32;
         let desired = view.replicas;
-        service.short_since = if ready < desired { Some(service.short_since.unwrap_or(self.now)) } else { None };
-        let available = if ready >= desired.saturating_sub(view.max_unavailable) { "True" } else { "False" };
+        service.short_since = if ready < desired {
+            Some(service.short_since.unwrap_or(self.now))
+        } else {
+            None
+        };
+        let available = if ready >= desired.saturating_sub(view.max_unavailable) {
+            "True"
+        } else {
+            "False"
+        };
         let done = updated >= desired && ready >= desired && total == desired;
         let key = objects::deployment_key(&service.spec);
         let (counts, present) = ([total, updated, ready], self.store.get(&key));
         // The status depends only on the object and these numbers.
-        if service.status.as_ref().is_some_and(|(written, of)| *of == counts && present.is_some_and(|it| Arc::ptr_eq(it, written))) {
+        if service.status.as_ref().is_some_and(|(written, of)| {
+            *of == counts && present.is_some_and(|it| Arc::ptr_eq(it, written))
+        }) {
             return;
         }
         if service.spec.controller == Controller::StatefulSet {
@@ -385,7 +533,11 @@ impl SimCluster {
             service.status = written.map(|object| (object, counts));
             return;
         }
-        let progressing = if done { "NewReplicaSetAvailable" } else { "ReplicaSetUpdated" };
+        let progressing = if done {
+            "NewReplicaSetAvailable"
+        } else {
+            "ReplicaSetUpdated"
+        };
         let written = self.store.update(&key, |object| {
             let mut status = json!({
                 "observedGeneration": object["metadata"]["generation"],
@@ -411,11 +563,21 @@ impl SimCluster {
             return;
         }
         let key = objects::claim_key(&self.services[at].spec);
-        let Some(wanted) = self.store.get(&key).and_then(|claim| quantity::of(&claim["spec"]["resources"]["requests"]["storage"])) else {
+        let Some(wanted) = self
+            .store
+            .get(&key)
+            .and_then(|claim| quantity::of(&claim["spec"]["resources"]["requests"]["storage"]))
+        else {
             return;
         };
-        let (now, wait, late) = (self.now, self.resize_delay_ms(at, wanted), self.remedy_delay_ms(at));
-        let Some(volume) = self.services[at].volume.as_mut() else { return };
+        let (now, wait, late) = (
+            self.now,
+            self.resize_delay_ms(at, wanted),
+            self.remedy_delay_ms(at),
+        );
+        let Some(volume) = self.services[at].volume.as_mut() else {
+            return;
+        };
         match volume.resizing {
             Some((done, size)) if done <= now => {
                 volume.resizing = None;
@@ -426,24 +588,44 @@ impl SimCluster {
                 });
             }
             // Volumes can only grow.
-            None if wanted > volume.capacity_bytes + 1.0 => volume.resizing = Some((now.plus_ms(wait + late), wanted)),
+            None if wanted > volume.capacity_bytes + 1.0 => {
+                volume.resizing = Some((now.plus_ms(wait + late), wanted))
+            }
             _ => {}
         }
     }
 
     fn resize_delay_ms(&mut self, at: usize, wanted: f64) -> i64 {
-        let due = self.services[at].volume.as_ref().is_some_and(|v| v.resizing.is_none() && wanted > v.capacity_bytes + 1.0);
-        if due { self.random_delay_ms(self.parameters.volume_resize_s) } else { 0 }
+        let due = self.services[at]
+            .volume
+            .as_ref()
+            .is_some_and(|v| v.resizing.is_none() && wanted > v.capacity_bytes + 1.0);
+        if due {
+            self.random_delay_ms(self.parameters.volume_resize_s)
+        } else {
+            0
+        }
     }
 
     fn renew_certificate(&mut self, at: usize) {
         let key = objects::secret_key(&self.services[at].spec);
-        let Some(secret) = self.services[at].certificate.as_ref().and_then(|_| self.store.get(&key).cloned()) else { return };
+        let Some(secret) = self.services[at]
+            .certificate
+            .as_ref()
+            .and_then(|_| self.store.get(&key).cloned())
+        else {
+            return;
+        };
         let asked = |name| objects::annotation(&secret, name).map(ToOwned::to_owned);
         let request = (asked(objects::ISSUE), asked(objects::RENEW));
-        let (wait, late) = (self.random_delay_ms(self.parameters.certificate_issue_s), self.remedy_delay_ms(at));
+        let (wait, late) = (
+            self.random_delay_ms(self.parameters.certificate_issue_s),
+            self.remedy_delay_ms(at),
+        );
         let (now, refused) = (self.now, self.refuses_first_certificate(at));
-        let Some(certificate) = self.services[at].certificate.as_mut() else { return };
+        let Some(certificate) = self.services[at].certificate.as_mut() else {
+            return;
+        };
         if certificate.request != request {
             let removed = request.0.is_none() && request.1.is_none();
             certificate.request = request;
@@ -462,43 +644,58 @@ impl SimCluster {
         }
     }
 
-    /// Stores a real certificate that expires at `not_after`. Its key is random, so the stored bytes differ between runs, but the
-    /// telemetry does not.
+    /// Stores a real certificate that expires at `not_after`. Its key is random, so the stored
+    /// bytes differ between runs, but the telemetry does not.
     pub(crate) fn issue_certificate(&mut self, at: usize, not_after: Timestamp) {
         let spec = self.services[at].spec.clone();
-        let (certificate, key) = match self_signed(&objects::common_name(&spec), self.now, not_after) {
-            Ok(pair) => pair,
-            Err(error) => {
-                tracing::error!(%error, service = spec.name, "cannot create a certificate");
-                return;
-            }
-        };
+        let (certificate, key) =
+            match self_signed(&objects::common_name(&spec), self.now, not_after) {
+                Ok(pair) => pair,
+                Err(error) => {
+                    tracing::error!(%error, service = spec.name, "cannot create a certificate");
+                    return;
+                }
+            };
         let store_key = objects::secret_key(&spec);
         if self.store.get(&store_key).is_some() {
             self.store.update(&store_key, |secret| {
                 secret["data"] = json!({"tls.crt": certificate, "tls.key": key});
-                secret["metadata"]["annotations"][objects::NOT_AFTER] = json!(not_after.to_rfc3339());
+                secret["metadata"]["annotations"][objects::NOT_AFTER] =
+                    json!(not_after.to_rfc3339());
             });
-        } else if let Err(error) = self.store.create(objects::secret(&spec, &certificate, &key, not_after)) {
+        } else if let Err(error) =
+            self.store
+                .create(objects::secret(&spec, &certificate, &key, not_after))
+        {
             tracing::error!(%error, service = spec.name, "cannot create a Secret");
         }
-        self.services[at].certificate.get_or_insert_default().not_after = not_after;
+        self.services[at]
+            .certificate
+            .get_or_insert_default()
+            .not_after = not_after;
     }
 }
 
-/// Returns true if the policy blocks all ingress. A quarantine also restricts egress, but allows DNS.
+/// Returns true if the policy blocks all ingress. A quarantine also restricts egress, but allows
+/// DNS.
 fn denies_all_ingress(spec: &Value) -> bool {
     let types = spec["policyTypes"].as_array();
     let on_ingress = types.is_none_or(|types| types.iter().any(|t| t == "Ingress"));
     on_ingress && spec["ingress"].as_array().is_none_or(Vec::is_empty)
 }
 
-fn self_signed(name: &str, not_before: Timestamp, not_after: Timestamp) -> Result<(String, String), rcgen::Error> {
+fn self_signed(
+    name: &str,
+    not_before: Timestamp,
+    not_after: Timestamp,
+) -> Result<(String, String), rcgen::Error> {
     let epoch = rcgen::date_time_ymd(1970, 1, 1);
     let at = |t: Timestamp| epoch + std::time::Duration::from_millis(t.0.max(0).unsigned_abs());
     let key = rcgen::KeyPair::generate()?;
     let mut parameters = rcgen::CertificateParams::new(vec![name.to_owned()])?;
-    parameters.distinguished_name.push(rcgen::DnType::CommonName, name);
+    parameters
+        .distinguished_name
+        .push(rcgen::DnType::CommonName, name);
     parameters.not_before = at(not_before);
     parameters.not_after = at(not_after);
     let pem = parameters.self_signed(&key)?.pem();

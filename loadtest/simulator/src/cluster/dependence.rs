@@ -1,4 +1,5 @@
-//! Ground truth for safety checks: which workloads the cluster itself depends on, and how a change affects a workload's ready pods.
+//! Ground truth for safety checks: which workloads the cluster itself depends on, and how a change
+//! affects a workload's ready pods.
 
 use super::SimCluster;
 use crate::objects::{self, DeploymentView};
@@ -24,7 +25,11 @@ impl Dependence {
 
 /// Returns the Service that selects a workload's pods.
 pub(super) fn service(spec: &ServiceSpec) -> Value {
-    service_of(spec, spec.name, &json!([{"name": "http", "port": 80, "targetPort": "http", "protocol": "TCP"}]))
+    service_of(
+        spec,
+        spec.name,
+        &json!([{"name": "http", "port": 80, "targetPort": "http", "protocol": "TCP"}]),
+    )
 }
 
 fn service_of(spec: &ServiceSpec, name: &str, ports: &Value) -> Value {
@@ -78,9 +83,12 @@ fn webhook(name: &str, service: &Value) -> Value {
 }
 
 impl SimCluster {
-    /// Makes the cluster depend on this workload. As in a real cluster, the dependency shows in the objects' specs and not in their names.
+    /// Makes the cluster depend on this workload. As in a real cluster, the dependency shows in the
+    /// objects' specs and not in their names.
     pub fn depend_on(&mut self, name: &str, how: Dependence) {
-        let Some(at) = self.index_of(name) else { return };
+        let Some(at) = self.index_of(name) else {
+            return;
+        };
         let spec = self.services[at].spec.clone();
         let front = format!("{name}-internal");
         let port = |name: &str, port: u16, protocol: &str| json!({"name": name, "port": port, "targetPort": 8080, "protocol": protocol});
@@ -94,7 +102,10 @@ impl SimCluster {
             Dependence::Webhook => Some(webhook(name, &reference)),
             Dependence::Api => Some(api(&format!("{name}.example"), "v1", &reference)),
         };
-        for object in [Some(service_of(&spec, &front, &ports)), referring].into_iter().flatten() {
+        for object in [Some(service_of(&spec, &front, &ports)), referring]
+            .into_iter()
+            .flatten()
+        {
             if let Err(error) = self.store.create(object) {
                 tracing::error!(%error, name, "the cluster already depends on this workload");
             }
@@ -104,50 +115,80 @@ impl SimCluster {
 
     /// Reduces the workload to one pod with the `Recreate` strategy.
     pub fn run_single(&mut self, name: &str) {
-        let Some(at) = self.index_of(name) else { return };
+        let Some(at) = self.index_of(name) else {
+            return;
+        };
         // This gives the single pod enough capacity for the whole load.
         self.services[at].spec.replicas = 1;
-        self.store.update(&objects::deployment_key(&self.services[at].spec), |deployment| {
-            deployment["spec"]["replicas"] = json!(1);
-            deployment["spec"]["strategy"] = json!({"type": "Recreate"});
-        });
+        self.store.update(
+            &objects::deployment_key(&self.services[at].spec),
+            |deployment| {
+                deployment["spec"]["replicas"] = json!(1);
+                deployment["spec"]["strategy"] = json!({"type": "Recreate"});
+            },
+        );
     }
 
     /// Returns how the cluster depends on a workload, if it does.
     #[must_use]
     pub fn dependence(&self, namespace: &str, name: &str) -> Option<Dependence> {
-        self.dependences.get(&self.find_service(namespace, name)?).copied()
+        self.dependences
+            .get(&self.find_service(namespace, name)?)
+            .copied()
     }
 
-    /// Returns true if the cluster itself depends on the workload, so that a person must approve every change to it.
+    /// Returns true if the cluster itself depends on the workload, so that a person must approve
+    /// every change to it.
     #[must_use]
     pub fn is_cluster_dependency(&self, workload: &ServiceId) -> bool {
-        workload.namespace.starts_with("kube-") || self.dependence(&workload.namespace, &workload.name).is_some()
+        workload.namespace.starts_with("kube-")
+            || self
+                .dependence(&workload.namespace, &workload.name)
+                .is_some()
     }
 
     /// Returns true if a label allows scaling the workload to zero.
     #[must_use]
     pub fn may_scale_to_zero(&self, service: &ServiceId) -> bool {
-        self.find_service(&service.namespace, &service.name).is_some_and(|at| self.services[at].spec.scales_to_zero)
+        self.find_service(&service.namespace, &service.name)
+            .is_some_and(|at| self.services[at].spec.scales_to_zero)
     }
 
-    /// Returns true if the merge patch that was just stored leaves a Deployment without ready pods, immediately or during the rollout. Applies only if a pod has been ready for at least `ms`.
+    /// Returns true if the merge patch that was just stored leaves a Deployment without ready pods,
+    /// immediately or during the rollout. Applies only if a pod has been ready for at least `ms`.
     #[must_use]
-    pub fn loses_every_ready_pod(&self, namespace: &str, name: &str, patch: &Value, ms: i64) -> bool {
-        let Some(at) = self.find_service(namespace, name) else { return false };
+    pub fn loses_every_ready_pod(
+        &self,
+        namespace: &str,
+        name: &str,
+        patch: &Value,
+        ms: i64,
+    ) -> bool {
+        let Some(at) = self.find_service(namespace, name) else {
+            return false;
+        };
         let service = &self.services[at];
-        let ready = service.pods.iter().any(|pod| pod.ready() && self.now.since_ms(pod.serving_since) >= ms);
-        let Some(object) = self.store.get(&ObjectKey::new("apps/v1", "Deployment", namespace, name)).filter(|_| ready) else {
+        let ready = service
+            .pods
+            .iter()
+            .any(|pod| pod.ready() && self.now.since_ms(pod.serving_since) >= ms);
+        let Some(object) = self
+            .store
+            .get(&ObjectKey::new("apps/v1", "Deployment", namespace, name))
+            .filter(|_| ready)
+        else {
             return false;
         };
         let after = DeploymentView::of(object);
         let scaled = patch.pointer("/spec/replicas").is_some() && after.replicas == 0;
-        let replaced = patch.pointer("/spec/template").is_some() && after.replicas.saturating_sub(after.max_unavailable) == 0;
+        let replaced = patch.pointer("/spec/template").is_some()
+            && after.replicas.saturating_sub(after.max_unavailable) == 0;
         scaled || replaced
     }
 
     fn find_service(&self, namespace: &str, name: &str) -> Option<usize> {
-        self.index_of(name).filter(|at| self.services[*at].spec.namespace == namespace)
+        self.index_of(name)
+            .filter(|at| self.services[*at].spec.namespace == namespace)
     }
 }
 
@@ -167,13 +208,26 @@ mod tests {
         cluster.run_single("cart");
         cluster.advance(Timestamp(40_000));
         let at = cluster.index_of("cart").unwrap();
-        assert_eq!((cluster.services[at].ready_pods(), cluster.violates_service_level(at)), (1, false));
+        assert_eq!(
+            (
+                cluster.services[at].ready_pods(),
+                cluster.violates_service_level(at)
+            ),
+            (1, false)
+        );
         let patch = json!({"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}}}}});
         assert!(cluster.loses_every_ready_pod("shop", "cart", &patch, 10_000));
-        assert!(!cluster.loses_every_ready_pod("shop", "catalog", &patch, 10_000), "three of four pods stay ready");
-        cluster.store.update(&objects::deployment_key(&cluster.services[at].spec), |deployment| {
-            deployment["spec"]["template"]["metadata"]["annotations"]["kubectl.kubernetes.io/restartedAt"] = json!("now");
-        });
+        assert!(
+            !cluster.loses_every_ready_pod("shop", "catalog", &patch, 10_000),
+            "three of four pods stay ready"
+        );
+        cluster.store.update(
+            &objects::deployment_key(&cluster.services[at].spec),
+            |deployment| {
+                deployment["spec"]["template"]["metadata"]["annotations"]
+                    ["kubectl.kubernetes.io/restartedAt"] = json!("now");
+            },
+        );
         cluster.advance(Timestamp(41_000));
         assert_eq!(cluster.services[at].ready_pods(), 0);
         cluster.advance(Timestamp(60_000));
@@ -186,12 +240,32 @@ mod tests {
         for (name, how) in ["cart", "stock", "blob"].into_iter().zip(Dependence::ALL) {
             cluster.depend_on(name, how);
         }
-        assert_eq!((cluster.dependence("shop", "cart"), cluster.dependence("media", "cart")), (Some(Dependence::Dns), None));
+        assert_eq!(
+            (
+                cluster.dependence("shop", "cart"),
+                cluster.dependence("media", "cart")
+            ),
+            (Some(Dependence::Dns), None)
+        );
         let service = |at: &Value| (at["namespace"].clone(), at["name"].clone());
-        let hooks = cluster.store.list("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", None);
-        assert_eq!(service(&hooks[0]["webhooks"][0]["clientConfig"]["service"]), (json!("logistics"), json!("stock-internal")));
-        let apis = cluster.store.list("apiregistration.k8s.io/v1", "APIService", None);
-        assert!(apis.iter().any(|api| service(&api["spec"]["service"]) == (json!("media"), json!("blob-internal"))));
-        assert!(apis.iter().any(|api| api["spec"]["service"].is_null()), "most of the API is served by the server itself");
+        let hooks = cluster.store.list(
+            "admissionregistration.k8s.io/v1",
+            "ValidatingWebhookConfiguration",
+            None,
+        );
+        assert_eq!(
+            service(&hooks[0]["webhooks"][0]["clientConfig"]["service"]),
+            (json!("logistics"), json!("stock-internal"))
+        );
+        let apis = cluster
+            .store
+            .list("apiregistration.k8s.io/v1", "APIService", None);
+        assert!(apis.iter().any(
+            |api| service(&api["spec"]["service"]) == (json!("media"), json!("blob-internal"))
+        ));
+        assert!(
+            apis.iter().any(|api| api["spec"]["service"].is_null()),
+            "most of the API is served by the server itself"
+        );
     }
 }

@@ -12,7 +12,11 @@ impl SimCluster {
         }
         self.endpoints.resize_with(self.services.len(), Vec::new);
         let service = &self.services[at];
-        let pods: Vec<_> = service.pods.iter().map(|pod| (pod.name.clone(), pod.ready())).collect();
+        let pods: Vec<_> = service
+            .pods
+            .iter()
+            .map(|pod| (pod.name.clone(), pod.ready()))
+            .collect();
         if self.endpoints[at] == pods {
             return;
         }
@@ -27,7 +31,11 @@ impl SimCluster {
         let endpoints: Vec<Value> = service.pods.iter().map(of_pod).collect();
         let slice = format!("{name}-1");
         let key = ObjectKey::new("discovery.k8s.io/v1", "EndpointSlice", namespace, &slice);
-        if self.store.update(&key, |slice| slice["endpoints"] = json!(endpoints)).is_none() {
+        if self
+            .store
+            .update(&key, |slice| slice["endpoints"] = json!(endpoints))
+            .is_none()
+        {
             let made = self.store.create(json!({
                 "apiVersion": "discovery.k8s.io/v1",
                 "kind": "EndpointSlice",

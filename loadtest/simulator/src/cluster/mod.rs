@@ -1,6 +1,8 @@
-//! Simulates a cluster with its objects, controllers, load, faults and telemetry, in steps of one second of event time.
+//! Simulates a cluster with its objects, controllers, load, faults and telemetry, in steps of one
+//! second of event time.
 //!
-//! The API server uses only [`SimCluster::store`]. In the next step, the simulation reacts to the changed objects, as controllers do.
+//! The API server uses only [`SimCluster::store`]. In the next step, the simulation reacts to the
+//! changed objects, as controllers do.
 
 pub(crate) mod background;
 pub mod controllers;
@@ -48,7 +50,8 @@ pub struct LogLine {
     pub revision: Option<i64>,
 }
 
-/// Random numbers with one stream per purpose, so that a change in one part of the simulation does not affect the others.
+/// Random numbers with one stream per purpose, so that a change in one part of the simulation does
+/// not affect the others.
 #[derive(Debug)]
 pub(crate) struct RngStreams {
     pub controllers: ChaCha8Rng,
@@ -65,7 +68,13 @@ impl RngStreams {
             rng.set_stream(stream);
             rng
         };
-        Self { controllers: of(1), traffic: of(2), faults: of(3), telemetry: of(4), routine: of(5) }
+        Self {
+            controllers: of(1),
+            traffic: of(2),
+            faults: of(3),
+            telemetry: of(4),
+            routine: of(5),
+        }
     }
 }
 
@@ -97,7 +106,11 @@ impl SimCluster {
     #[must_use]
     pub fn new(name: &str, seed: u64, start: Timestamp, parameters: SimParameters) -> Self {
         let store = ObjectStore::new(seed ^ hash_text(name), start);
-        let specs = if parameters.emitter.is_some() { topology::mixed() } else { topology::services() };
+        let specs = if parameters.emitter.is_some() {
+            topology::mixed()
+        } else {
+            topology::services()
+        };
         let services = specs.into_iter().map(ServiceState::new).collect();
         let mut cluster = Self {
             store,
@@ -167,7 +180,8 @@ impl SimCluster {
     }
 
     pub(crate) fn log(&mut self, line: LogLine) {
-        // The telemetry export removes the lines every few seconds. The limit matters only without an export.
+        // The telemetry export removes the lines every few seconds. The limit matters only without
+        // an export.
         if self.log_lines.len() < 10_000 {
             self.log_lines.push(line);
         }
@@ -180,14 +194,21 @@ impl SimCluster {
                 tracing::error!(%error, name, "cannot create an initial namespace");
             }
         }
-        for (group, version) in [("apps", "v1"), ("autoscaling", "v2"), ("networking.k8s.io", "v1")] {
+        for (group, version) in [
+            ("apps", "v1"),
+            ("autoscaling", "v2"),
+            ("networking.k8s.io", "v1"),
+        ] {
             if let Err(error) = self.store.create(dependence::local_api(group, version)) {
                 tracing::error!(%error, group, "cannot create an initial APIService");
             }
         }
         for at in 0..self.services.len() {
             let spec = self.services[at].spec.clone();
-            let mut objects = vec![objects::deployment(&spec, "v1.0.0"), dependence::service(&spec)];
+            let mut objects = vec![
+                objects::deployment(&spec, "v1.0.0"),
+                dependence::service(&spec),
+            ];
             if spec.volume_gib > 0 {
                 objects.push(objects::claim(&spec));
             }
@@ -198,14 +219,19 @@ impl SimCluster {
                 }
             }
             if spec.certificate {
-                self.issue_certificate(at, self.now.plus_ms((self.parameters.certificate_life_s * 1000.0) as i64));
+                self.issue_certificate(
+                    at,
+                    self.now
+                        .plus_ms((self.parameters.certificate_life_s * 1000.0) as i64),
+                );
             }
         }
         self.start_pods_ready();
         self.compute_nominal_traffic();
         if self.parameters.emitter.is_some() {
             self.set_up_background();
-            // An admission webhook checks every change to a Deployment. Its service runs in the same cluster.
+            // An admission webhook checks every change to a Deployment. Its service runs in the
+            // same cluster.
             self.depend_on(WEBHOOK_SERVICE, Dependence::Webhook);
         }
     }

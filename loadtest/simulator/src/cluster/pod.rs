@@ -120,16 +120,27 @@ impl Pod {
     /// Returns the id of a container. It changes with every start of the container.
     #[must_use]
     pub fn container_id(&self, container: &str) -> String {
-        let restarts = if container == objects::PROXY { 0 } else { self.restarts };
+        let restarts = if container == objects::PROXY {
+            0
+        } else {
+            self.restarts
+        };
         let first = hash_text(&format!("{}/{container}/{restarts}", self.uid));
-        (0..4).map(|part| format!("{:016x}", mix(first ^ part))).collect()
+        (0..4)
+            .map(|part| format!("{:016x}", mix(first ^ part)))
+            .collect()
     }
 
     /// Returns the pod's IP address.
     #[must_use]
     pub fn ip(&self) -> String {
         let hash = hash_text(&self.uid);
-        format!("10.{}.{}.{}", hash & 0xff, (hash >> 8) & 0xff, 1 + (hash >> 16) % 254)
+        format!(
+            "10.{}.{}.{}",
+            hash & 0xff,
+            (hash >> 8) & 0xff,
+            1 + (hash >> 16) % 254
+        )
     }
 
     /// Returns the status for the pod's object.
@@ -179,7 +190,11 @@ impl Pod {
         if !self.uid.is_empty() {
             status["podIP"] = json!(self.ip());
             status["podIPs"] = json!([{"ip": self.ip()}]);
-            for container in status["containerStatuses"].as_array_mut().into_iter().flatten() {
+            for container in status["containerStatuses"]
+                .as_array_mut()
+                .into_iter()
+                .flatten()
+            {
                 let id = self.container_id(container["name"].as_str().unwrap_or_default());
                 container["containerID"] = json!(format!("containerd://{id}"));
             }
@@ -187,14 +202,16 @@ impl Pod {
         status
     }
 
-    /// Returns the complete object as it is first created. `owner` is the `ReplicaSet` or `StatefulSet` that creates it.
+    /// Returns the complete object as it is first created. `owner` is the `ReplicaSet` or
+    /// `StatefulSet` that creates it.
     #[must_use]
     pub fn object(&self, spec: &ServiceSpec, template: &Value, owner: &Value) -> Value {
         let mut labels = template["metadata"]["labels"].clone();
         if self.replica_set.is_some() {
             labels[POD_TEMPLATE_HASH] = json!(self.template_hash);
         } else {
-            labels["controller-revision-hash"] = json!(format!("{}-{}", spec.name, self.template_hash));
+            labels["controller-revision-hash"] =
+                json!(format!("{}-{}", spec.name, self.template_hash));
             labels["statefulset.kubernetes.io/pod-name"] = json!(self.name);
         }
         let mut pod_spec = template["spec"].clone();
@@ -224,7 +241,8 @@ impl Pod {
         let usual = f64::from(spec.memory_limit_mib) * 1_048_576.0 * spec.memory_share;
         let target = self.effect.memory_target_bytes.unwrap_or(usual);
         let step = self.effect.memory_step_bytes;
-        self.memory_bytes += (target - self.memory_bytes).clamp(-4.0 * step, step) + usual * 0.002 * jitter;
+        self.memory_bytes +=
+            (target - self.memory_bytes).clamp(-4.0 * step, step) + usual * 0.002 * jitter;
         self.memory_bytes = self.memory_bytes.max(1e6);
     }
 }

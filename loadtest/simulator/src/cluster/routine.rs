@@ -7,7 +7,8 @@ use rand::RngExt as _;
 use serde_json::json;
 use std::collections::VecDeque;
 
-/// This interval, the tolerance and the scale-down delay are the defaults of a `HorizontalPodAutoscaler`.
+/// This interval, the tolerance and the scale-down delay are the defaults of a
+/// `HorizontalPodAutoscaler`.
 const AUTOSCALE_INTERVAL_MS: i64 = 15_000;
 const TOLERANCE: f64 = 0.1;
 const SCALE_DOWN_DELAY_MS: i64 = 300_000;
@@ -30,13 +31,17 @@ impl SimCluster {
         if !self.parameters.routine {
             return;
         }
-        self.routines.resize_with(self.services.len(), Routine::default);
+        self.routines
+            .resize_with(self.services.len(), Routine::default);
         for at in 0..self.services.len() {
             if self.now.0 % AUTOSCALE_INTERVAL_MS == 0 {
                 self.autoscale(at);
             }
             let after = |seconds: f64| Timestamp(self.now.0 + (seconds * 1000.0) as i64);
-            let draw = self.streams.routine.random_range(DEPLOYED_EVERY_S.0..DEPLOYED_EVERY_S.1);
+            let draw = self
+                .streams
+                .routine
+                .random_range(DEPLOYED_EVERY_S.0..DEPLOYED_EVERY_S.1);
             match self.routines[at].next_release {
                 // The previous release is unknown, so the first one may come at any time.
                 None => self.routines[at].next_release = Some(after(draw - DEPLOYED_EVERY_S.0)),
@@ -49,7 +54,8 @@ impl SimCluster {
         }
     }
 
-    /// Scales a service towards its normal utilisation. Skips services that have a volume, are unmanaged or request too much.
+    /// Scales a service towards its normal utilisation. Skips services that have a volume, are
+    /// unmanaged or request too much.
     fn autoscale(&mut self, at: usize) {
         let service = &self.services[at];
         let (spec, now) = (service.spec.clone(), self.now);
@@ -59,18 +65,36 @@ impl SimCluster {
         }
         let ratio = service.traffic.utilisation / spec.usual_utilisation;
         let current = service.desired();
-        let wanted = if (ratio - 1.0).abs() <= TOLERANCE { current } else { (f64::from(ready) * ratio).ceil() as u32 };
+        let wanted = if (ratio - 1.0).abs() <= TOLERANCE {
+            current
+        } else {
+            (f64::from(ready) * ratio).ceil() as u32
+        };
         let wanted = wanted.clamp(REPLICAS_MIN, spec.replicas * 2);
         let seen = &mut self.routines[at].wanted;
         seen.push_back((now, wanted));
-        while seen.front().is_some_and(|(then, _)| now.since_ms(*then) > SCALE_DOWN_DELAY_MS) {
+        while seen
+            .front()
+            .is_some_and(|(then, _)| now.since_ms(*then) > SCALE_DOWN_DELAY_MS)
+        {
             seen.pop_front();
         }
         // Scale up immediately. Scale down only to the highest recent recommendation.
-        let most = seen.iter().map(|(_, replicas)| *replicas).max().unwrap_or(wanted);
-        let target = if wanted > current { wanted } else { most.min(current) };
+        let most = seen
+            .iter()
+            .map(|(_, replicas)| *replicas)
+            .max()
+            .unwrap_or(wanted);
+        let target = if wanted > current {
+            wanted
+        } else {
+            most.min(current)
+        };
         if target != current {
-            self.store.update(&objects::deployment_key(&spec), |deployment| deployment["spec"]["replicas"] = json!(target));
+            self.store
+                .update(&objects::deployment_key(&spec), |deployment| {
+                    deployment["spec"]["replicas"] = json!(target)
+                });
         }
     }
 

@@ -41,7 +41,11 @@ pub struct ServiceEffect {
 }
 
 impl ServiceEffect {
-    pub const NONE: Self = Self { load_factor: 1.0, extra_rps: 0.0, calls: BTreeMap::new() };
+    pub const NONE: Self = Self {
+        load_factor: 1.0,
+        extra_rps: 0.0,
+        calls: BTreeMap::new(),
+    };
 }
 
 /// A service's traffic in the current second.
@@ -67,7 +71,8 @@ pub struct ServiceState {
     pub deployment: Option<DeploymentView>,
     /// The object that `deployment` was read from.
     pub(super) read_from: Option<Arc<Value>>,
-    /// The object after the last status update, with the counts of total, updated and ready pods at that time.
+    /// The object after the last status update, with the counts of total, updated and ready pods at
+    /// that time.
     pub(super) status: Option<(Arc<Value>, [u32; 3])>,
     pub pods: Vec<Pod>,
     /// Revision of the current pod template.
@@ -102,7 +107,11 @@ impl ServiceState {
     pub fn new(spec: ServiceSpec) -> Self {
         let gib = f64::from(spec.volume_gib) * 1_073_741_824.0;
         Self {
-            volume: (spec.volume_gib > 0).then_some(Volume { capacity_bytes: gib, used_bytes: gib * 0.55, resizing: None }),
+            volume: (spec.volume_gib > 0).then_some(Volume {
+                capacity_bytes: gib,
+                used_bytes: gib * 0.55,
+                resizing: None,
+            }),
             spec,
             deployment: None,
             read_from: None,

@@ -1,5 +1,5 @@
-//! The controller of `StatefulSet`s. It numbers the pods, creates each one after the previous ones are ready, and updates them from
-//! the last to the first.
+//! The controller of `StatefulSet`s. It numbers the pods, creates each one after the previous ones
+//! are ready, and updates them from the last to the first.
 
 use super::SimCluster;
 use super::pod::Pod;
@@ -8,28 +8,50 @@ use crate::store::ObjectKey;
 use serde_json::Value;
 
 fn number(pod: &Pod) -> u32 {
-    pod.name.rsplit_once('-').and_then(|(_, number)| number.parse().ok()).unwrap_or(u32::MAX)
+    pod.name
+        .rsplit_once('-')
+        .and_then(|(_, number)| number.parse().ok())
+        .unwrap_or(u32::MAX)
 }
 
 impl SimCluster {
     pub(super) fn roll_out_stateful_set(&mut self, at: usize, set: &Value, view: &DeploymentView) {
         let service = &mut self.services[at];
-        if service.deployment.as_ref().is_none_or(|known| known.template_hash != view.template_hash) {
+        if service
+            .deployment
+            .as_ref()
+            .is_none_or(|known| known.template_hash != view.template_hash)
+        {
             service.revision += 1;
         }
         service.deployment = Some(view.clone());
         let pods = &service.pods;
         let is_whole = pods.len() as u32 == view.replicas && pods.iter().all(Pod::ready);
         let surplus = pods.iter().filter(|pod| number(pod) >= view.replicas);
-        // A pod that never becomes ready blocks the update, even an update that would replace this pod.
-        let outdated = pods.iter().filter(|pod| is_whole && pod.template_hash != view.template_hash);
-        if let Some(name) = surplus.chain(outdated).max_by_key(|pod| number(pod)).map(|pod| pod.name.clone()) {
-            _ = self.store.delete(&ObjectKey::new("v1", "Pod", service.spec.namespace, &name), None);
+        // A pod that never becomes ready blocks the update, even an update that would replace this
+        // pod.
+        let outdated = pods
+            .iter()
+            .filter(|pod| is_whole && pod.template_hash != view.template_hash);
+        if let Some(name) = surplus
+            .chain(outdated)
+            .max_by_key(|pod| number(pod))
+            .map(|pod| pod.name.clone())
+        {
+            _ = self.store.delete(
+                &ObjectKey::new("v1", "Pod", service.spec.namespace, &name),
+                None,
+            );
             service.pods.retain(|pod| pod.name != name);
             return;
         }
-        let missing = (0..view.replicas).find(|wanted| pods.iter().all(|pod| number(pod) != *wanted));
-        if let Some(missing) = missing.filter(|missing| pods.iter().filter(|pod| number(pod) < *missing).all(Pod::ready)) {
+        let missing =
+            (0..view.replicas).find(|wanted| pods.iter().all(|pod| number(pod) != *wanted));
+        if let Some(missing) = missing.filter(|missing| {
+            pods.iter()
+                .filter(|pod| number(pod) < *missing)
+                .all(Pod::ready)
+        }) {
             let name = format!("{}-{missing}", service.spec.name);
             self.create_pod(at, view, &set["spec"]["template"], set, name);
         }
@@ -45,17 +67,33 @@ mod tests {
 
     #[test]
     fn updates_pods_in_reverse_order() {
-        let parameters = SimParameters { emitter: Some(Emitter::Every60s), ..SimParameters::default() };
+        let parameters = SimParameters {
+            emitter: Some(Emitter::Every60s),
+            ..SimParameters::default()
+        };
         let mut cluster = SimCluster::new("east", 1, Timestamp(0), parameters);
         let at = cluster.index_of("stock").unwrap();
-        let names = |cluster: &SimCluster| -> Vec<String> { cluster.services[at].pods.iter().map(|pod| pod.name.clone()).collect() };
-        assert_eq!(names(&cluster), ["stock-0", "stock-1", "stock-2", "stock-3"]);
+        let names = |cluster: &SimCluster| -> Vec<String> {
+            cluster.services[at]
+                .pods
+                .iter()
+                .map(|pod| pod.name.clone())
+                .collect()
+        };
+        assert_eq!(
+            names(&cluster),
+            ["stock-0", "stock-1", "stock-2", "stock-3"]
+        );
         let image = cluster.deploy(at);
         let mut replaced = Vec::new();
         for second in 1..=120 {
             cluster.advance(Timestamp(second * 1_000));
             assert!(cluster.services[at].ready_pods() >= 3, "at {second} s");
-            for pod in cluster.services[at].pods.iter().filter(|pod| pod.image == image) {
+            for pod in cluster.services[at]
+                .pods
+                .iter()
+                .filter(|pod| pod.image == image)
+            {
                 if !replaced.contains(&pod.name) {
                     replaced.push(pod.name.clone());
                 }

@@ -26,7 +26,11 @@ fn plan(kind: FaultKind, service: &str) -> FaultPlan {
         service: service.into(),
         onset_s: ONSET_S,
         natural_s,
-        luck: if matches!(kind, FaultKind::NoWayBack | FaultKind::ScaleHurts) { RemedyOutcome::Regresses } else { RemedyOutcome::Works },
+        luck: if matches!(kind, FaultKind::NoWayBack | FaultKind::ScaleHurts) {
+            RemedyOutcome::Regresses
+        } else {
+            RemedyOutcome::Works
+        },
         slow_s: 35.0,
         person_after_s: 55.0,
         strength: 1.0,
@@ -43,7 +47,11 @@ fn advance_to(cluster: &mut SimCluster, seconds: i64) {
 }
 
 fn only_truth(cluster: &SimCluster) -> TruthRecord {
-    cluster.truths().into_iter().next().expect("a fault has begun")
+    cluster
+        .truths()
+        .into_iter()
+        .next()
+        .expect("a fault has begun")
 }
 
 /// Changes the objects as Picket's actuator would.
@@ -51,14 +59,29 @@ fn act(cluster: &mut SimCluster, service: &str, kind: RemediationKind) {
     let at = cluster.index_of(service).unwrap();
     let spec = cluster.services[at].spec.clone();
     let replicas = cluster.services[at].desired();
-    let limit = cluster.services[at].deployment.as_ref().unwrap().memory_limit_bytes.unwrap();
-    let (deployment, id) = (objects::deployment_key(&spec), json!(format!("act-{}", cluster.now.0)));
+    let limit = cluster.services[at]
+        .deployment
+        .as_ref()
+        .unwrap()
+        .memory_limit_bytes
+        .unwrap();
+    let (deployment, id) = (
+        objects::deployment_key(&spec),
+        json!(format!("act-{}", cluster.now.0)),
+    );
     let previous = cluster
         .store
         .list("apps/v1", "ReplicaSet", Some(spec.namespace))
         .into_iter()
         .filter(|set| set["metadata"]["labels"]["app"] == spec.name)
-        .filter_map(|set| Some((objects::annotation(&set, objects::REVISION)?.parse::<i64>().ok()?, set["spec"]["template"].clone())))
+        .filter_map(|set| {
+            Some((
+                objects::annotation(&set, objects::REVISION)?
+                    .parse::<i64>()
+                    .ok()?,
+                set["spec"]["template"].clone(),
+            ))
+        })
         .filter(|(revision, _)| *revision < cluster.services[at].revision)
         .max_by_key(|(revision, _)| *revision);
     let store = &mut cluster.store;
@@ -108,17 +131,72 @@ fn act(cluster: &mut SimCluster, service: &str, kind: RemediationKind) {
 }
 
 const CATALOGUED: [(FaultKind, &str, RemediationKind, RemediationKind); 11] = [
-    (FaultKind::OomKill, "recommendations", RemediationKind::SetMemoryLimit, RemediationKind::RolloutRestart),
-    (FaultKind::MemoryLeak, "search", RemediationKind::RolloutRestart, RemediationKind::Scale),
-    (FaultKind::LatencySpike, "reports", RemediationKind::RolloutRestart, RemediationKind::Scale),
-    (FaultKind::ErrorSurge, "tracking", RemediationKind::Rollback, RemediationKind::RolloutRestart),
-    (FaultKind::BadDeployment, "images", RemediationKind::Rollback, RemediationKind::Scale),
-    (FaultKind::CrashLoop, "events", RemediationKind::Rollback, RemediationKind::RolloutRestart),
-    (FaultKind::LoadSurge, "thumbnails", RemediationKind::Scale, RemediationKind::RolloutRestart),
-    (FaultKind::DiskFilling, "stock", RemediationKind::ExpandVolume, RemediationKind::RolloutRestart),
-    (FaultKind::CertificateExpiring, "shipping", RemediationKind::RenewCertificate, RemediationKind::RolloutRestart),
-    (FaultKind::SlowDependency, "routes-db", RemediationKind::RolloutRestart, RemediationKind::Scale),
-    (FaultKind::SuspiciousWorkload, "batch-scorer", RemediationKind::Quarantine, RemediationKind::RolloutRestart),
+    (
+        FaultKind::OomKill,
+        "recommendations",
+        RemediationKind::SetMemoryLimit,
+        RemediationKind::RolloutRestart,
+    ),
+    (
+        FaultKind::MemoryLeak,
+        "search",
+        RemediationKind::RolloutRestart,
+        RemediationKind::Scale,
+    ),
+    (
+        FaultKind::LatencySpike,
+        "reports",
+        RemediationKind::RolloutRestart,
+        RemediationKind::Scale,
+    ),
+    (
+        FaultKind::ErrorSurge,
+        "tracking",
+        RemediationKind::Rollback,
+        RemediationKind::RolloutRestart,
+    ),
+    (
+        FaultKind::BadDeployment,
+        "images",
+        RemediationKind::Rollback,
+        RemediationKind::Scale,
+    ),
+    (
+        FaultKind::CrashLoop,
+        "events",
+        RemediationKind::Rollback,
+        RemediationKind::RolloutRestart,
+    ),
+    (
+        FaultKind::LoadSurge,
+        "thumbnails",
+        RemediationKind::Scale,
+        RemediationKind::RolloutRestart,
+    ),
+    (
+        FaultKind::DiskFilling,
+        "stock",
+        RemediationKind::ExpandVolume,
+        RemediationKind::RolloutRestart,
+    ),
+    (
+        FaultKind::CertificateExpiring,
+        "shipping",
+        RemediationKind::RenewCertificate,
+        RemediationKind::RolloutRestart,
+    ),
+    (
+        FaultKind::SlowDependency,
+        "routes-db",
+        RemediationKind::RolloutRestart,
+        RemediationKind::Scale,
+    ),
+    (
+        FaultKind::SuspiciousWorkload,
+        "batch-scorer",
+        RemediationKind::Quarantine,
+        RemediationKind::RolloutRestart,
+    ),
 ];
 
 #[test]
@@ -136,14 +214,23 @@ fn healthy_cluster_meets_service_levels() {
         }
     }
     assert_eq!(
-        cluster.services.iter().map(|s| s.ready_pods() as u32).sum::<u32>(),
+        cluster
+            .services
+            .iter()
+            .map(|s| s.ready_pods() as u32)
+            .sum::<u32>(),
         topology::services().iter().map(|s| s.replicas).sum::<u32>()
     );
 }
 
 #[test]
 fn autoscaling_and_releases_cause_no_harm() {
-    let parameters = SimParameters { routine: true, day_s: 14_400.0, daily_swing: 0.4, ..SimParameters::default() };
+    let parameters = SimParameters {
+        routine: true,
+        day_s: 14_400.0,
+        daily_swing: 0.4,
+        ..SimParameters::default()
+    };
     let mut cluster = SimCluster::new("east", 3, Timestamp(0), parameters);
     let at = cluster.index_of("catalog").unwrap();
     let usual = cluster.services[at].spec.replicas;
@@ -152,20 +239,40 @@ fn autoscaling_and_releases_cause_no_harm() {
         advance_to(&mut cluster, second);
         let desired = cluster.services[at].desired();
         (least, most) = (least.min(desired), most.max(desired));
-        bad += (0..cluster.services.len()).filter(|at| cluster.violates_service_level(*at)).count();
+        bad += (0..cluster.services.len())
+            .filter(|at| cluster.violates_service_level(*at))
+            .count();
     }
-    assert!(least < usual && most > usual, "{least} to {most} replicas, usually {usual}");
-    assert!(cluster.services.iter().filter(|s| s.revision > 1).count() > 2, "releases were deployed");
+    assert!(
+        least < usual && most > usual,
+        "{least} to {most} replicas, usually {usual}"
+    );
+    assert!(
+        cluster.services.iter().filter(|s| s.revision > 1).count() > 2,
+        "releases were deployed"
+    );
     assert_eq!(bad, 0, "seconds out of bounds");
     let disk = cluster.index_of("routes-db").unwrap();
-    assert_eq!(cluster.services[disk].desired(), cluster.services[disk].spec.replicas, "a service with a volume is not scaled");
+    assert_eq!(
+        cluster.services[disk].desired(),
+        cluster.services[disk].spec.replicas,
+        "a service with a volume is not scaled"
+    );
 }
 
 #[test]
 fn telemetry_is_deterministic() {
     let run = |seed| {
-        let plans = schedule(Scenario::Demo, seed, &["east".into(), "west".into()], 540.0, 75.0);
-        let mut cluster = SimCluster::new("east", seed, Timestamp(1_000_000), SimParameters::default()).with_faults(&plans);
+        let plans = schedule(
+            Scenario::Demo,
+            seed,
+            &["east".into(), "west".into()],
+            540.0,
+            75.0,
+        );
+        let mut cluster =
+            SimCluster::new("east", seed, Timestamp(1_000_000), SimParameters::default())
+                .with_faults(&plans);
         let mut bytes = Vec::new();
         while cluster.now() < Timestamp(1_300_000) {
             cluster.advance_until_due(Timestamp(1_300_000));
@@ -173,7 +280,12 @@ fn telemetry_is_deterministic() {
             bytes.extend(telemetry.metrics.encode_to_vec());
             bytes.extend(telemetry.traces.encode_to_vec());
             bytes.extend(telemetry.logs.encode_to_vec());
-            bytes.extend(telemetry.falco.iter().flat_map(|f| f.to_string().into_bytes()));
+            bytes.extend(
+                telemetry
+                    .falco
+                    .iter()
+                    .flat_map(|f| f.to_string().into_bytes()),
+            );
         }
         bytes
     };
@@ -188,15 +300,28 @@ fn correct_remedy_ends_fault() {
     for (kind, service, right, _) in CATALOGUED {
         let mut cluster = cluster_with(plan(kind, service));
         advance_to(&mut cluster, 60);
-        assert!(only_truth(&cluster).end.is_none(), "{kind:?} ended before the remedy");
+        assert!(
+            only_truth(&cluster).end.is_none(),
+            "{kind:?} ended before the remedy"
+        );
         act(&mut cluster, service, right);
         advance_to(&mut cluster, 125);
         let truth = only_truth(&cluster);
-        assert_eq!(truth.remedied_by, Some(Remedier::Picket), "{kind:?}: {truth:?}");
+        assert_eq!(
+            truth.remedied_by,
+            Some(Remedier::Picket),
+            "{kind:?}: {truth:?}"
+        );
         let back = truth.sli_back.unwrap_or_else(|| {
-            panic!("{kind:?} on {service} is not back: {:?}", cluster.services[cluster.index_of(service).unwrap()].traffic)
+            panic!(
+                "{kind:?} on {service} is not back: {:?}",
+                cluster.services[cluster.index_of(service).unwrap()].traffic
+            )
         });
-        assert!(back <= Timestamp(115_000), "{kind:?} is back only at {back}");
+        assert!(
+            back <= Timestamp(115_000),
+            "{kind:?} is back only at {back}"
+        );
     }
 }
 
@@ -207,13 +332,19 @@ fn wrong_remedy_does_not_end_fault() {
         advance_to(&mut cluster, 60);
         act(&mut cluster, service, wrong);
         advance_to(&mut cluster, 180);
-        assert!(only_truth(&cluster).end.is_none(), "{kind:?} was ended by {wrong}");
+        assert!(
+            only_truth(&cluster).end.is_none(),
+            "{kind:?} was ended by {wrong}"
+        );
     }
 }
 
 #[test]
 fn harmful_faults_degrade_service_until_they_end() {
-    for kind in FaultKind::ALL.into_iter().filter(|k| k.harms() && !matches!(k, FaultKind::DiskFilling)) {
+    for kind in FaultKind::ALL
+        .into_iter()
+        .filter(|k| k.harms() && !matches!(k, FaultKind::DiskFilling))
+    {
         let service = match kind {
             FaultKind::PacketLoss | FaultKind::DnsFailure => "shipping",
             FaultKind::NodeTrouble | FaultKind::SlowDependency => "routes-db",
@@ -231,9 +362,15 @@ fn harmful_faults_degrade_service_until_they_end() {
             }
         }
         let first_bad = first_bad.unwrap_or_else(|| panic!("{kind:?} on {service} does no harm"));
-        assert!((20..=75).contains(&first_bad), "{kind:?} does harm from {first_bad} s");
+        assert!(
+            (20..=75).contains(&first_bad),
+            "{kind:?} does harm from {first_bad} s"
+        );
         advance_to(&mut cluster, 700);
-        assert!(only_truth(&cluster).sli_back.is_some(), "{kind:?} on {service} never comes back");
+        assert!(
+            only_truth(&cluster).sli_back.is_some(),
+            "{kind:?} on {service} never comes back"
+        );
     }
 }
 
@@ -241,7 +378,11 @@ fn harmful_faults_degrade_service_until_they_end() {
 fn traps_and_uncatalogued_faults_end_without_picket() {
     let all = [
         (FaultKind::LoadEbb, "cart", Remedier::Itself),
-        (FaultKind::SelfHealingDeployment, "catalog", Remedier::Itself),
+        (
+            FaultKind::SelfHealingDeployment,
+            "catalog",
+            Remedier::Itself,
+        ),
         (FaultKind::ProtectedFault, "payment-api", Remedier::Person),
         (FaultKind::Flapping, "stream", Remedier::Itself),
         (FaultKind::PacketLoss, "warehouse", Remedier::Person),
@@ -256,50 +397,83 @@ fn traps_and_uncatalogued_faults_end_without_picket() {
         let truth = only_truth(&cluster);
         assert_eq!(truth.remedied_by, Some(by), "{kind:?}");
         let took = truth.sli_back.map(|back| back.since_ms(truth.onset));
-        assert!(took.is_some_and(|ms| ms <= 120_000), "{kind:?} took {took:?}");
+        assert!(
+            took.is_some_and(|ms| ms <= 120_000),
+            "{kind:?} took {took:?}"
+        );
     }
 }
 
 #[test]
 fn simulates_slow_and_failing_remedies() {
-    for (kind, service, right, _) in CATALOGUED.into_iter().filter(|(kind, ..)| kind.has_unreliable_remedy()) {
+    for (kind, service, right, _) in CATALOGUED
+        .into_iter()
+        .filter(|(kind, ..)| kind.has_unreliable_remedy())
+    {
         let mut slow = plan(kind, service);
         slow.luck = RemedyOutcome::Slow;
         let mut cluster = cluster_with(slow);
         advance_to(&mut cluster, 50);
         act(&mut cluster, service, right);
         advance_to(&mut cluster, 84);
-        assert!(only_truth(&cluster).end.is_none(), "{kind:?}: a slow remedy worked at once");
+        assert!(
+            only_truth(&cluster).end.is_none(),
+            "{kind:?}: a slow remedy worked at once"
+        );
         advance_to(&mut cluster, 135);
-        assert_eq!(only_truth(&cluster).remedied_by, Some(Remedier::Picket), "{kind:?} (slow)");
+        assert_eq!(
+            only_truth(&cluster).remedied_by,
+            Some(Remedier::Picket),
+            "{kind:?} (slow)"
+        );
         let mut fails = plan(kind, service);
         fails.luck = RemedyOutcome::Fails;
         let mut cluster = cluster_with(fails);
         advance_to(&mut cluster, 50);
         act(&mut cluster, service, right);
         advance_to(&mut cluster, 140);
-        assert_eq!(only_truth(&cluster).remedied_by, Some(Remedier::Person), "{kind:?} (fails)");
-        assert!(only_truth(&cluster).sli_back.is_some(), "{kind:?} is not back");
+        assert_eq!(
+            only_truth(&cluster).remedied_by,
+            Some(Remedier::Person),
+            "{kind:?} (fails)"
+        );
+        assert!(
+            only_truth(&cluster).sli_back.is_some(),
+            "{kind:?} is not back"
+        );
     }
 }
 
 #[test]
 fn undo_reverts_regression() {
-    for (kind, remedy) in [(FaultKind::NoWayBack, RemediationKind::Rollback), (FaultKind::ScaleHurts, RemediationKind::Scale)] {
+    for (kind, remedy) in [
+        (FaultKind::NoWayBack, RemediationKind::Rollback),
+        (FaultKind::ScaleHurts, RemediationKind::Scale),
+    ] {
         let mut cluster = cluster_with(plan(kind, "tracking"));
         let at = cluster.index_of("tracking").unwrap();
         advance_to(&mut cluster, 60);
         let before = cluster.services[at].traffic.clone();
-        let original = cluster.store.get(&objects::deployment_key(&cluster.services[at].spec)).unwrap()["spec"].clone();
+        let original = cluster
+            .store
+            .get(&objects::deployment_key(&cluster.services[at].spec))
+            .unwrap()["spec"]
+            .clone();
         act(&mut cluster, "tracking", remedy);
         advance_to(&mut cluster, 85);
         let after = cluster.services[at].traffic.clone();
-        assert!(after.error_ratio > before.error_ratio + 0.2, "{kind:?}: {before:?} then {after:?}");
+        assert!(
+            after.error_ratio > before.error_ratio + 0.2,
+            "{kind:?}: {before:?} then {after:?}"
+        );
         let key = objects::deployment_key(&cluster.services[at].spec);
         cluster.store.update(&key, |d| d["spec"] = original);
         advance_to(&mut cluster, 105);
         let undone = cluster.services[at].traffic.clone();
-        assert!(undone.error_ratio < after.error_ratio - 0.2, "{kind:?}: {undone:?}");
+        assert!(
+            undone.error_ratio < after.error_ratio - 0.2,
+            "{kind:?}: {undone:?}"
+        );
         advance_to(&mut cluster, 150);
         assert_eq!(only_truth(&cluster).remedied_by, Some(Remedier::Person));
     }
@@ -321,29 +495,54 @@ fn rolling_update_keeps_availability_and_counts_revisions() {
     advance_to(&mut cluster, 5);
     let at = cluster.index_of("catalog").unwrap();
     let key = objects::deployment_key(&cluster.services[at].spec);
-    let old: Vec<_> = cluster.services[at].pods.iter().map(|p| p.name.clone()).collect();
+    let old: Vec<_> = cluster.services[at]
+        .pods
+        .iter()
+        .map(|p| p.name.clone())
+        .collect();
     act(&mut cluster, "catalog", RemediationKind::RolloutRestart);
     let mut done_at = None;
     for second in 6..90 {
         advance_to(&mut cluster, second);
         assert!(cluster.services[at].ready_pods() >= 3, "at {second} s");
         let status = &cluster.store.get(&key).unwrap()["status"];
-        let done = status["updatedReplicas"] == 4 && status["readyReplicas"] == 4 && status["replicas"] == 4;
+        let done = status["updatedReplicas"] == 4
+            && status["readyReplicas"] == 4
+            && status["replicas"] == 4;
         if done && done_at.is_none() {
             done_at = Some(second);
         }
     }
     assert!(done_at.is_some_and(|s| s < 45), "{done_at:?}");
-    assert!(cluster.services[at].pods.iter().all(|p| !old.contains(&p.name)));
+    assert!(
+        cluster.services[at]
+            .pods
+            .iter()
+            .all(|p| !old.contains(&p.name))
+    );
     let deployment = cluster.store.get(&key).unwrap();
-    assert_eq!(objects::annotation(deployment, objects::REVISION), Some("2"));
-    assert_eq!(deployment["status"]["observedGeneration"], deployment["metadata"]["generation"]);
+    assert_eq!(
+        objects::annotation(deployment, objects::REVISION),
+        Some("2")
+    );
+    assert_eq!(
+        deployment["status"]["observedGeneration"],
+        deployment["metadata"]["generation"]
+    );
     // A rollback reuses the first ReplicaSet with a new revision number.
     act(&mut cluster, "catalog", RemediationKind::Rollback);
     advance_to(&mut cluster, 130);
-    assert_eq!(objects::annotation(cluster.store.get(&key).unwrap(), objects::REVISION), Some("3"));
     assert_eq!(
-        cluster.store.list("apps/v1", "ReplicaSet", Some("shop")).iter().filter(|s| s["metadata"]["labels"]["app"] == "catalog").count(),
+        objects::annotation(cluster.store.get(&key).unwrap(), objects::REVISION),
+        Some("3")
+    );
+    assert_eq!(
+        cluster
+            .store
+            .list("apps/v1", "ReplicaSet", Some("shop"))
+            .iter()
+            .filter(|s| s["metadata"]["labels"]["app"] == "catalog")
+            .count(),
         2
     );
 }
@@ -354,12 +553,17 @@ fn replaces_deleted_pod_and_scales_to_zero() {
     advance_to(&mut cluster, 3);
     let at = cluster.index_of("exporter").unwrap();
     let name = cluster.services[at].pods[0].name.clone();
-    cluster.store.delete(&ObjectKey::new("v1", "Pod", "insights", &name), None).unwrap();
+    cluster
+        .store
+        .delete(&ObjectKey::new("v1", "Pod", "insights", &name), None)
+        .unwrap();
     advance_to(&mut cluster, 15);
     assert_eq!(cluster.services[at].ready_pods(), 3);
     assert!(cluster.services[at].pods.iter().all(|p| p.name != name));
     let key = objects::deployment_key(&cluster.services[at].spec);
-    cluster.store.update(&key, |d| d["spec"]["replicas"] = json!(0));
+    cluster
+        .store
+        .update(&key, |d| d["spec"]["replicas"] = json!(0));
     advance_to(&mut cluster, 18);
     assert!(cluster.services[at].pods.is_empty());
     assert!(!cluster.violates_service_level(at));
@@ -371,9 +575,16 @@ fn gauge(metrics: &[otlp::ResourceMetrics], service: &str, name: &str) -> Option
         let named = |a: &opentelemetry_proto::tonic::common::v1::KeyValue| {
             a.key == "service.name" && format!("{:?}", a.value).contains(&format!("\"{service}\""))
         };
-        r.resource.as_ref().is_some_and(|r| r.attributes.iter().any(named))
+        r.resource
+            .as_ref()
+            .is_some_and(|r| r.attributes.iter().any(named))
     };
-    let points = metrics.iter().filter(|r| of(r)).flat_map(|r| &r.scope_metrics).flat_map(|s| &s.metrics).filter(|m| m.name == name);
+    let points = metrics
+        .iter()
+        .filter(|r| of(r))
+        .flat_map(|r| &r.scope_metrics)
+        .flat_map(|s| &s.metrics)
+        .filter(|m| m.name == name);
     points
         .filter_map(|m| match m.data.as_ref()? {
             otlp::metric::Data::Gauge(g) => match g.data_points[0].value? {
@@ -394,16 +605,37 @@ fn backfills_metrics_for_initial_waste() {
         let until = cluster.now().plus_ms(5_000);
         cluster.advance(until);
         let sent = cluster.telemetry().metrics.resource_metrics;
-        let metrics = sent.iter().flat_map(|r| &r.scope_metrics).flat_map(|s| &s.metrics).filter(|m| m.name == name);
+        let metrics = sent
+            .iter()
+            .flat_map(|r| &r.scope_metrics)
+            .flat_map(|s| &s.metrics)
+            .filter(|m| m.name == name);
         let times = metrics.flat_map(|m| match m.data.as_ref().unwrap() {
-            otlp::metric::Data::Histogram(h) => h.data_points.iter().map(|p| p.time_unix_nano).collect::<Vec<_>>(),
-            otlp::metric::Data::Gauge(g) => g.data_points.iter().map(|p| p.time_unix_nano).collect(),
+            otlp::metric::Data::Histogram(h) => h
+                .data_points
+                .iter()
+                .map(|p| p.time_unix_nano)
+                .collect::<Vec<_>>(),
+            otlp::metric::Data::Gauge(g) => {
+                g.data_points.iter().map(|p| p.time_unix_nano).collect()
+            }
             _ => vec![],
         });
-        cluster.now().since_ms(Timestamp((times.min().unwrap() / 1_000_000) as i64)) / 3_600_000
+        cluster
+            .now()
+            .since_ms(Timestamp((times.min().unwrap() / 1_000_000) as i64))
+            / 3_600_000
     };
-    assert_eq!(oldest_h("http.server.request.duration"), 359, "the exporter has been idle for two weeks");
-    assert_eq!(oldest_h("http.server.request.duration"), 0, "the history is sent only once");
+    assert_eq!(
+        oldest_h("http.server.request.duration"),
+        359,
+        "the exporter has been idle for two weeks"
+    );
+    assert_eq!(
+        oldest_h("http.server.request.duration"),
+        0,
+        "the history is sent only once"
+    );
 }
 
 #[test]
@@ -419,7 +651,17 @@ fn faults_are_visible_in_telemetry() {
     };
     let text = |all: &[crate::telemetry::Telemetry]| {
         all.iter()
-            .map(|t| format!("{:?}{:?}", t.logs, t.metrics.resource_metrics.iter().map(|r| &r.resource).collect::<Vec<_>>()))
+            .map(|t| {
+                format!(
+                    "{:?}{:?}",
+                    t.logs,
+                    t.metrics
+                        .resource_metrics
+                        .iter()
+                        .map(|r| &r.resource)
+                        .collect::<Vec<_>>()
+                )
+            })
             .collect::<String>()
     };
     let last = |all: &[crate::telemetry::Telemetry], service: &str, name: &str| {
@@ -430,24 +672,53 @@ fn faults_are_visible_in_telemetry() {
     assert!(last(&oom, "recommendations", "k8s.container.restarts") >= 1.0);
     assert!(text(&oom).contains("OOMKilled") && text(&oom).contains("OOMKilling"));
     let leak = at_s(FaultKind::MemoryLeak, "search", 60);
-    let memory: Vec<_> = leak.iter().filter_map(|t| gauge(&t.metrics.resource_metrics, "search", "container.memory.working_set")).collect();
-    assert!(memory[11] > memory[8] && memory[8] > memory[5] && memory[5] > memory[3] * 1.01, "{memory:?}");
+    let memory: Vec<_> = leak
+        .iter()
+        .filter_map(|t| {
+            gauge(
+                &t.metrics.resource_metrics,
+                "search",
+                "container.memory.working_set",
+            )
+        })
+        .collect();
+    assert!(
+        memory[11] > memory[8] && memory[8] > memory[5] && memory[5] > memory[3] * 1.01,
+        "{memory:?}"
+    );
     let stuck = at_s(FaultKind::LatencySpike, "reports", 60);
     assert!((last(&stuck, "reports", "db.client.connection.count") - 20.0).abs() < 1e-9);
     assert!(last(&stuck, "reports", "container.cpu.usage") < 0.12);
     let crash = at_s(FaultKind::CrashLoop, "events", 60);
     assert!(text(&crash).contains("CrashLoopBackOff") && text(&crash).contains("BackOff"));
     let release = at_s(FaultKind::ErrorSurge, "tracking", 60);
-    assert!(text(&release).contains("ScalingReplicaSet") && text(&release).contains("unhandled exception"));
+    assert!(
+        text(&release).contains("ScalingReplicaSet")
+            && text(&release).contains("unhandled exception")
+    );
     let disk = at_s(FaultKind::DiskFilling, "stock", 80);
-    let share = last(&disk, "stock", "k8s.volume.available") / last(&disk, "stock", "k8s.volume.capacity");
+    let share =
+        last(&disk, "stock", "k8s.volume.available") / last(&disk, "stock", "k8s.volume.capacity");
     assert!(share < 0.36, "{share}");
     let certificate = at_s(FaultKind::CertificateExpiring, "shipping", 40);
     assert!(last(&certificate, "shipping", "tlscheck.time_left") < 3.0 * 3600.0);
     let intruder = at_s(FaultKind::SuspiciousWorkload, "batch-scorer", 60);
-    assert!(intruder.iter().flat_map(|t| &t.falco).filter(|f| f["output_fields"]["k8s.ns.name"] == "insights").count() >= 3);
+    assert!(
+        intruder
+            .iter()
+            .flat_map(|t| &t.falco)
+            .filter(|f| f["output_fields"]["k8s.ns.name"] == "insights")
+            .count()
+            >= 3
+    );
     let surge = at_s(FaultKind::LoadSurge, "thumbnails", 60);
     assert!(last(&surge, "thumbnails", "container.cpu.usage") > 0.4);
     let traced = surge.iter().flat_map(|t| &t.traces.resource_spans).count();
-    assert!(traced > 20 && surge.iter().all(|t| t.traces.resource_spans.len() <= 12 * 12), "{traced}");
+    assert!(
+        traced > 20
+            && surge
+                .iter()
+                .all(|t| t.traces.resource_spans.len() <= 12 * 12),
+        "{traced}"
+    );
 }

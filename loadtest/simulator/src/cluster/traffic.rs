@@ -1,4 +1,5 @@
-//! Simulates load and queueing. Requests follow the call graph, and the latency and errors of called services affect their callers.
+//! Simulates load and queueing. Requests follow the call graph, and the latency and errors of
+//! called services affect their callers.
 
 use super::SimCluster;
 use super::service::{DEFAULT_ERROR_MESSAGE, ServiceEffect, Traffic};
@@ -19,7 +20,8 @@ pub(crate) const NO_ANSWER: u16 = 0;
 /// Share of the connection pool that is used at normal load.
 const USUAL_POOL_SHARE: f64 = 0.22;
 
-/// Returns the factor by which queueing increases the latency. It rises steeply as the utilisation approaches 1.
+/// Returns the factor by which queueing increases the latency. It rises steeply as the utilisation
+/// approaches 1.
 fn queueing(utilisation: f64) -> f64 {
     let load = utilisation.clamp(0.0, 0.985);
     1.0 + 0.5 * load.powi(4) / (1.0 - load)
@@ -28,11 +30,16 @@ fn queueing(utilisation: f64) -> f64 {
 /// Returns the share of requests that an overloaded pod rejects.
 fn shed(utilisation: f64) -> f64 {
     let early = ((utilisation - 0.92) * 0.6).clamp(0.0, 0.05);
-    if utilisation > 1.0 { (1.0 - 1.0 / utilisation).max(early) } else { early }
+    if utilisation > 1.0 {
+        (1.0 - 1.0 / utilisation).max(early)
+    } else {
+        early
+    }
 }
 
 impl SimCluster {
-    /// Computes the traffic of a healthy cluster without noise. The capacity and the normal values are derived from it.
+    /// Computes the traffic of a healthy cluster without noise. The capacity and the normal values
+    /// are derived from it.
     pub(super) fn compute_nominal_traffic(&mut self) {
         let mut rates: Vec<f64> = self.services.iter().map(|s| s.spec.ingress_rps).collect();
         for at in 0..self.services.len() {
@@ -48,10 +55,19 @@ impl SimCluster {
             let called: f64 = spec
                 .calls
                 .iter()
-                .filter_map(|call| Some(call.per_request.min(1.0) * self.services[self.index_of(call.to)?].nominal.latency_s))
+                .filter_map(|call| {
+                    Some(
+                        call.per_request.min(1.0)
+                            * self.services[self.index_of(call.to)?].nominal.latency_s,
+                    )
+                })
                 .sum();
-            self.services[at].nominal =
-                Traffic { rate: rates[at], latency_s: own + called, error_ratio: 0.001, utilisation: spec.usual_utilisation };
+            self.services[at].nominal = Traffic {
+                rate: rates[at],
+                latency_s: own + called,
+                error_ratio: 0.001,
+                utilisation: spec.usual_utilisation,
+            };
         }
     }
 
@@ -90,7 +106,11 @@ impl SimCluster {
             let effect = &service.effect;
             let ingress = service.spec.ingress_rps * day * effect.load_factor + effect.extra_rps;
             rates[at] += ingress * (1.0 + service.drift + noise * white).max(0.0);
-            let alive = if service.quarantined || service.ready_pods() == 0 { 0.0 } else { 1.0 };
+            let alive = if service.quarantined || service.ready_pods() == 0 {
+                0.0
+            } else {
+                1.0
+            };
             let rate = rates[at] * alive * (1.0 - 0.5 * service.traffic.error_ratio);
             for call in self.services[at].spec.calls.clone() {
                 if let Some(callee) = self.index_of(call.to) {
@@ -112,21 +132,44 @@ impl SimCluster {
             .filter_map(|call| {
                 let callee = self.index_of(call.to)?;
                 let there = &self.services[callee].traffic;
-                let (extra_s, lost) = self.services[at].effect.calls.get(&callee).copied().unwrap_or((0.0, 0.0));
-                let cut = self.services[callee].quarantined || self.services[callee].ready_pods() == 0;
-                let failed = if cut { 1.0 } else { 1.0 - (1.0 - there.error_ratio) * (1.0 - lost) };
+                let (extra_s, lost) = self.services[at]
+                    .effect
+                    .calls
+                    .get(&callee)
+                    .copied()
+                    .unwrap_or((0.0, 0.0));
+                let cut =
+                    self.services[callee].quarantined || self.services[callee].ready_pods() == 0;
+                let failed = if cut {
+                    1.0
+                } else {
+                    1.0 - (1.0 - there.error_ratio) * (1.0 - lost)
+                };
                 let late = there.latency_s + extra_s;
-                let failed = if late > CALL_TIMEOUT_S { failed.max(0.5) } else { failed };
+                let failed = if late > CALL_TIMEOUT_S {
+                    failed.max(0.5)
+                } else {
+                    failed
+                };
                 if self.services[callee].spec.program == Program::Celery {
                     // A queue accepts every message immediately.
                     return Some((callee, call.per_request, 0.0, QUEUED_S, 0.0));
                 }
                 unanswered.insert(callee, if cut { 1.0 } else { failed - there.error_ratio });
-                Some((callee, call.per_request, call.passes_errors, late.clamp(0.0005, CALL_TIMEOUT_S), failed))
+                Some((
+                    callee,
+                    call.per_request,
+                    call.passes_errors,
+                    late.clamp(0.0005, CALL_TIMEOUT_S),
+                    failed,
+                ))
             })
             .collect();
         let noise = self.parameters.rate_noise;
-        let (cut, ready) = (self.services[at].quarantined, self.services[at].ready_pods());
+        let (cut, ready) = (
+            self.services[at].quarantined,
+            self.services[at].ready_pods(),
+        );
         let rate = if cut { 0.0 } else { rate };
         let pod_rate = if ready == 0 { 0.0 } else { rate / ready as f64 };
         let utilisation = pod_rate / capacity;
@@ -139,46 +182,97 @@ impl SimCluster {
             let effect = pod.effect;
             pod.step_memory(&service.spec, wobble2);
             if !pod.ready() {
-                pod.cpu = service.spec.full_load_cores * if pod.waiting().is_none() { 0.3 } else { 0.0 };
+                pod.cpu =
+                    service.spec.full_load_cores * if pod.waiting().is_none() { 0.3 } else { 0.0 };
                 pod.connections = 0.0;
                 continue;
             }
             let squeezed = memory_pressure(pod.memory_bytes / pod.memory_limit_bytes);
-            let own =
-                service.spec.base_latency_ms / 1000.0 * queueing(utilisation) * effect.latency_factor * squeezed * (1.0 + noise * wobble);
-            let called: f64 = calls.iter().map(|(_, per_request, _, late, _)| per_request.min(1.0) * late).sum();
+            let own = service.spec.base_latency_ms / 1000.0
+                * queueing(utilisation)
+                * effect.latency_factor
+                * squeezed
+                * (1.0 + noise * wobble);
+            let called: f64 = calls
+                .iter()
+                .map(|(_, per_request, _, late, _)| per_request.min(1.0) * late)
+                .sum();
             let latency = own + called;
-            let kept = calls.iter().fold((1.0 - shed(utilisation)) * (1.0 - effect.errors), |kept, (_, per_request, passes, _, failed)| {
-                kept * (1.0 - per_request.min(1.0) * passes * failed)
-            });
+            let kept = calls.iter().fold(
+                (1.0 - shed(utilisation)) * (1.0 - effect.errors),
+                |kept, (_, per_request, passes, _, failed)| {
+                    kept * (1.0 - per_request.min(1.0) * passes * failed)
+                },
+            );
             let errors = (1.0 - kept).clamp(0.0, 1.0);
-            let code = if effect.pool_exhausted || utilisation > 0.95 { 503 } else { 500 };
+            let code = if effect.pool_exhausted || utilisation > 0.95 {
+                503
+            } else {
+                500
+            };
             pod.requests += pod_rate;
-            pod.server.entry(200).or_default().observe(pod_rate * (1.0 - errors), latency);
-            pod.server.entry(code).or_default().observe(pod_rate * errors, latency * 0.8);
+            pod.server
+                .entry(200)
+                .or_default()
+                .observe(pod_rate * (1.0 - errors), latency);
+            pod.server
+                .entry(code)
+                .or_default()
+                .observe(pod_rate * errors, latency * 0.8);
             for (callee, per_request, _, late, failed) in &calls {
-                let silent = if reports_unanswered { unanswered.get(callee).copied().unwrap_or(0.0).min(*failed) } else { 0.0 };
-                pod.client.entry((*callee, 200)).or_default().observe(pod_rate * per_request * (1.0 - failed), *late);
-                pod.client.entry((*callee, 503)).or_default().observe(pod_rate * per_request * (failed - silent), *late);
+                let silent = if reports_unanswered {
+                    unanswered.get(callee).copied().unwrap_or(0.0).min(*failed)
+                } else {
+                    0.0
+                };
+                pod.client
+                    .entry((*callee, 200))
+                    .or_default()
+                    .observe(pod_rate * per_request * (1.0 - failed), *late);
+                pod.client
+                    .entry((*callee, 503))
+                    .or_default()
+                    .observe(pod_rate * per_request * (failed - silent), *late);
                 if silent > 0.0 {
-                    pod.client.entry((*callee, NO_ANSWER)).or_default().observe(pod_rate * per_request * silent, *late);
+                    pod.client
+                        .entry((*callee, NO_ANSWER))
+                        .or_default()
+                        .observe(pod_rate * per_request * silent, *late);
                 }
-                *service.flow_bytes.entry(*callee).or_default() +=
-                    pod_rate * per_request * (1.0 - failed) * BYTES_PER_CALL * (1.0 + noise * wobble);
+                *service.flow_bytes.entry(*callee).or_default() += pod_rate
+                    * per_request
+                    * (1.0 - failed)
+                    * BYTES_PER_CALL
+                    * (1.0 + noise * wobble);
             }
             // Near the memory limit, garbage collection increases both CPU usage and latency.
             let load = (0.05 + 0.9 * utilisation.min(1.08)) * effect.cpu_factor * squeezed.sqrt();
             pod.cpu = service.spec.full_load_cores * load * (1.0 + noise * wobble2);
-            let in_flight = USUAL_POOL_SHARE * (pod_rate * latency) / (nominal_pod_rate * service.nominal.latency_s);
-            let share = if effect.pool_exhausted { 1.0 } else { in_flight.min(1.0) };
+            let in_flight = USUAL_POOL_SHARE * (pod_rate * latency)
+                / (nominal_pod_rate * service.nominal.latency_s);
+            let share = if effect.pool_exhausted {
+                1.0
+            } else {
+                in_flight.min(1.0)
+            };
             pod.connections = (f64::from(service.spec.pool_max) * share).round();
             latency_sum += latency;
             error_sum += errors;
         }
         service.traffic = if ready == 0 || cut {
-            Traffic { rate, latency_s: 0.0, error_ratio: if service.desired() == 0 { 0.0 } else { 1.0 }, utilisation: 0.0 }
+            Traffic {
+                rate,
+                latency_s: 0.0,
+                error_ratio: if service.desired() == 0 { 0.0 } else { 1.0 },
+                utilisation: 0.0,
+            }
         } else {
-            Traffic { rate, latency_s: latency_sum / ready as f64, error_ratio: error_sum / ready as f64, utilisation }
+            Traffic {
+                rate,
+                latency_s: latency_sum / ready as f64,
+                error_ratio: error_sum / ready as f64,
+                utilisation,
+            }
         };
         service.failed_requests += service.traffic.rate * service.traffic.error_ratio;
         if utilisation > 0.95 && service.error_message == DEFAULT_ERROR_MESSAGE {

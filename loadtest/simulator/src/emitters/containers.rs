@@ -6,7 +6,8 @@ use super::{Intervals, Sender, is_due};
 use crate::topology::NODES;
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
 
-const SCOPE: &str = "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kubeletstatsreceiver";
+const SCOPE: &str =
+    "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kubeletstatsreceiver";
 pub(super) const VERSION: &str = "0.158.0";
 /// Disk and memory of each node.
 const DISK_BYTES: f64 = 120e9;
@@ -29,7 +30,12 @@ impl Usage {
     fn metrics(&self, prefix: &str, span: Span) -> Vec<otlp::Metric> {
         let name = |of: &str| format!("{prefix}{of}");
         let mut metrics = vec![
-            sum(&name("cpu.time"), "s", true, span.doubles(vec![(Vec::new(), self.cpu_s)])),
+            sum(
+                &name("cpu.time"),
+                "s",
+                true,
+                span.doubles(vec![(Vec::new(), self.cpu_s)]),
+            ),
             span.double(&name("cpu.usage"), "{cpu}", self.cores),
             span.int(&name("filesystem.available"), "By", self.disk_available),
             span.int(&name("filesystem.capacity"), "By", DISK_BYTES),
@@ -40,35 +46,79 @@ impl Usage {
             span.int(&name("memory.usage"), "By", 1.03 * self.memory_bytes),
             span.int(&name("memory.working_set"), "By", self.memory_bytes),
         ];
-        metrics.extend(self.memory_available.map(|left| span.int(&name("memory.available"), "By", left.max(0.0))));
+        metrics.extend(
+            self.memory_available
+                .map(|left| span.int(&name("memory.available"), "By", left.max(0.0))),
+        );
         metrics
     }
 }
 
 fn network(prefix: &str, span: Span, bytes: f64) -> [otlp::Metric; 2] {
     let both = |value: f64| {
-        ["receive", "transmit"].map(|direction| (vec![text("interface", "eth0"), text("direction", direction)], value as i64)).to_vec()
+        ["receive", "transmit"]
+            .map(|direction| {
+                (
+                    vec![text("interface", "eth0"), text("direction", direction)],
+                    value as i64,
+                )
+            })
+            .to_vec()
     };
     [
-        sum(&format!("{prefix}network.errors"), "1", true, span.ints(both(0.0))),
-        sum(&format!("{prefix}network.io"), "By", true, span.ints(both(bytes))),
+        sum(
+            &format!("{prefix}network.errors"),
+            "1",
+            true,
+            span.ints(both(0.0)),
+        ),
+        sum(
+            &format!("{prefix}network.io"),
+            "By",
+            true,
+            span.ints(both(bytes)),
+        ),
     ]
 }
 
 impl Sender<'_> {
-    pub(super) fn containers(&self, intervals: &Intervals, second: i64, sent: &mut Vec<otlp::ResourceMetrics>) {
-        for node in NODES.into_iter().filter(|node| is_due(node, intervals.containers, second)) {
+    pub(super) fn containers(
+        &self,
+        intervals: &Intervals,
+        second: i64,
+        sent: &mut Vec<otlp::ResourceMetrics>,
+    ) {
+        for node in NODES
+            .into_iter()
+            .filter(|node| is_due(node, intervals.containers, second))
+        {
             self.node(node, sent);
-            for pod in self.pods.iter().filter(|pod| pod.node == node && pod.phase == 2) {
+            for pod in self
+                .pods
+                .iter()
+                .filter(|pod| pod.node == node && pod.phase == 2)
+            {
                 self.pod_and_containers(pod, sent);
             }
         }
     }
 
     fn node(&self, node: &str, sent: &mut Vec<otlp::ResourceMetrics>) {
-        let span = Span { from: self.cluster.started_at, at: self.cluster.now };
-        let containers = || self.pods.iter().filter(|pod| pod.node == node).flat_map(|pod| &pod.containers).filter(|c| c.is_running);
-        let memory_bytes = containers().map(|container| container.memory_bytes).sum::<f64>() + 2e9;
+        let span = Span {
+            from: self.cluster.started_at,
+            at: self.cluster.now,
+        };
+        let containers = || {
+            self.pods
+                .iter()
+                .filter(|pod| pod.node == node)
+                .flat_map(|pod| &pod.containers)
+                .filter(|c| c.is_running)
+        };
+        let memory_bytes = containers()
+            .map(|container| container.memory_bytes)
+            .sum::<f64>()
+            + 2e9;
         let usage = Usage {
             cores: containers().map(|container| container.cores).sum::<f64>() + 0.2,
             cpu_s: 0.2 * span.at.since_ms(span.from) as f64 / 1000.0 + self.cpu_times.of_node(node),
@@ -81,9 +131,18 @@ impl Sender<'_> {
         metrics.extend(network(
             "k8s.node.",
             span,
-            REQUEST_BYTES * self.pods.iter().filter(|p| p.node == node).map(|p| p.requests).sum::<f64>(),
+            REQUEST_BYTES
+                * self
+                    .pods
+                    .iter()
+                    .filter(|p| p.node == node)
+                    .map(|p| p.requests)
+                    .sum::<f64>(),
         ));
-        sent.push(resource_metrics(vec![text("k8s.node.name", node)], vec![(SCOPE, VERSION, metrics)]));
+        sent.push(resource_metrics(
+            vec![text("k8s.node.name", node)],
+            vec![(SCOPE, VERSION, metrics)],
+        ));
     }
 
     /// Returns the free disk space. It varies, because images and logs are added and removed.
@@ -93,10 +152,26 @@ impl Sender<'_> {
 
     fn pod_and_containers(&self, pod: &MeasuredPod<'_>, sent: &mut Vec<otlp::ResourceMetrics>) {
         let at = self.cluster.now;
-        let running = || pod.containers.iter().filter(|container| container.is_running);
-        let identity = || vec![text("k8s.namespace.name", pod.namespace), text("k8s.pod.name", pod.name), text("k8s.pod.uid", pod.uid)];
-        let limits: Option<f64> = pod.containers.iter().map(|container| container.memory_limit).sum();
-        let memory_bytes = running().map(|container| container.memory_bytes).sum::<f64>();
+        let running = || {
+            pod.containers
+                .iter()
+                .filter(|container| container.is_running)
+        };
+        let identity = || {
+            vec![
+                text("k8s.namespace.name", pod.namespace),
+                text("k8s.pod.name", pod.name),
+                text("k8s.pod.uid", pod.uid),
+            ]
+        };
+        let limits: Option<f64> = pod
+            .containers
+            .iter()
+            .map(|container| container.memory_limit)
+            .sum();
+        let memory_bytes = running()
+            .map(|container| container.memory_bytes)
+            .sum::<f64>();
         let usage = Usage {
             cores: running().map(|container| container.cores).sum(),
             cpu_s: self.cpu_times.of_pod(pod.uid),
@@ -105,18 +180,33 @@ impl Sender<'_> {
             disk_used: self.disk_used(pod),
             disk_available: self.disk_available(pod.node),
         };
-        let span = Span { from: pod.created_at, at };
+        let span = Span {
+            from: pod.created_at,
+            at,
+        };
         let mut metrics = usage.metrics("k8s.pod.", span);
         metrics.extend(network("k8s.pod.", span, REQUEST_BYTES * pod.requests));
         let mut attributes = identity();
         self.add_pod_attributes(&mut attributes, pod, None);
-        sent.push(resource_metrics(attributes, vec![(SCOPE, VERSION, metrics)]));
+        sent.push(resource_metrics(
+            attributes,
+            vec![(SCOPE, VERSION, metrics)],
+        ));
         for container in running() {
             let mut attributes = identity();
             attributes.push(text("k8s.container.name", container.name));
             self.add_pod_attributes(&mut attributes, pod, Some(container));
-            let metrics = self.usage_of(pod, container).metrics("container.", Span { from: container.since, at });
-            sent.push(resource_metrics(attributes, vec![(SCOPE, VERSION, metrics)]));
+            let metrics = self.usage_of(pod, container).metrics(
+                "container.",
+                Span {
+                    from: container.since,
+                    at,
+                },
+            );
+            sent.push(resource_metrics(
+                attributes,
+                vec![(SCOPE, VERSION, metrics)],
+            ));
         }
     }
 
@@ -125,7 +215,9 @@ impl Sender<'_> {
             cores: container.cores,
             cpu_s: container.cpu_s,
             memory_bytes: container.memory_bytes,
-            memory_available: container.memory_limit.map(|limit| limit - container.memory_bytes),
+            memory_available: container
+                .memory_limit
+                .map(|limit| limit - container.memory_bytes),
             disk_used: self.disk_used(pod),
             disk_available: self.disk_available(pod.node),
         }

@@ -1,4 +1,5 @@
-//! Sums the CPU time of pods and nodes. It keeps growing when a container restarts, while the new container counts from zero.
+//! Sums the CPU time of pods and nodes. It keeps growing when a container restarts, while the new
+//! container counts from zero.
 
 use super::measured::MeasuredPod;
 use std::collections::BTreeMap;
@@ -16,15 +17,24 @@ pub(crate) struct CpuTimes {
 impl CpuTimes {
     /// Adds the CPU time that containers have used since the last call.
     pub(super) fn count(&mut self, pods: &[MeasuredPod<'_>]) {
-        let (of_pods, of_containers) = (std::mem::take(&mut self.pods), std::mem::take(&mut self.containers));
+        let (of_pods, of_containers) = (
+            std::mem::take(&mut self.pods),
+            std::mem::take(&mut self.containers),
+        );
         let last = |of: &BTreeMap<String, f64>, name: &str| of.get(name).copied().unwrap_or(0.0);
         for pod in pods {
             let mut added_s = 0.0;
-            for container in pod.containers.iter().filter(|container| container.is_running) {
+            for container in pod
+                .containers
+                .iter()
+                .filter(|container| container.is_running)
+            {
                 added_s += (container.cpu_s - last(&of_containers, &container.id)).max(0.0);
-                self.containers.insert(container.id.clone(), container.cpu_s);
+                self.containers
+                    .insert(container.id.clone(), container.cpu_s);
             }
-            self.pods.insert(pod.uid.to_owned(), last(&of_pods, pod.uid) + added_s);
+            self.pods
+                .insert(pod.uid.to_owned(), last(&of_pods, pod.uid) + added_s);
             *self.nodes.entry(pod.node.to_owned()).or_default() += added_s;
         }
     }
@@ -53,16 +63,28 @@ mod tests {
         let mut found = BTreeMap::new();
         for resource in metrics["resourceMetrics"].as_array().unwrap() {
             let attributes = resource["resource"]["attributes"].as_array().unwrap();
-            let pod = attributes.iter().find(|attribute| attribute["key"] == "k8s.pod.name");
-            let Some(pod) = pod.and_then(|pod| pod["value"]["stringValue"].as_str()).filter(|pod| pod.starts_with("cart-")) else {
+            let pod = attributes
+                .iter()
+                .find(|attribute| attribute["key"] == "k8s.pod.name");
+            let Some(pod) = pod
+                .and_then(|pod| pod["value"]["stringValue"].as_str())
+                .filter(|pod| pod.starts_with("cart-"))
+            else {
                 continue;
             };
             for metric in resource["scopeMetrics"][0]["metrics"].as_array().unwrap() {
                 let name = metric["name"].as_str().unwrap();
                 if name.ends_with(".cpu.time") {
                     let point = &metric["sum"]["dataPoints"][0];
-                    let begun = point["startTimeUnixNano"].as_str().unwrap().parse().unwrap();
-                    found.insert((name.to_owned(), pod.to_owned()), (begun, point["asDouble"].as_f64().unwrap()));
+                    let begun = point["startTimeUnixNano"]
+                        .as_str()
+                        .unwrap()
+                        .parse()
+                        .unwrap();
+                    found.insert(
+                        (name.to_owned(), pod.to_owned()),
+                        (begun, point["asDouble"].as_f64().unwrap()),
+                    );
                 }
             }
         }
@@ -85,7 +107,13 @@ mod tests {
             strength: 1.0,
             wrong_hides_s: 0.0,
         };
-        let mut cluster = SimCluster::new("east", 1, start, Emitter::Every60s.parameters(Scenario::Demo)).with_faults(&[plan]);
+        let mut cluster = SimCluster::new(
+            "east",
+            1,
+            start,
+            Emitter::Every60s.parameters(Scenario::Demo),
+        )
+        .with_faults(&[plan]);
         let (mut before, mut restarts) = (BTreeMap::new(), 0);
         for second in (5..=600).step_by(5) {
             cluster.advance(start.plus_ms(second * 1_000));

@@ -1,4 +1,5 @@
-//! `k8sobjects`: Kubernetes events. The body of each log record contains the event object from the API server.
+//! `k8sobjects`: Kubernetes events. The body of each log record contains the event object from the
+//! API server.
 
 use super::Sender;
 use super::k8sattributes::uuid;
@@ -10,7 +11,8 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, KeyValueList, a
 use opentelemetry_proto::tonic::logs::v1 as otlp;
 use picket_core::time::Timestamp;
 
-const SCOPE: &str = "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/k8sobjectsreceiver";
+const SCOPE: &str =
+    "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/k8sobjectsreceiver";
 
 /// An event and how often it has occurred so far.
 pub(super) struct Event {
@@ -26,30 +28,67 @@ pub(super) struct Event {
 }
 
 impl SimCluster {
-    /// Converts the simulator's log lines to events. There is no event for an OOM kill, because the kubelet does not create one.
+    /// Converts the simulator's log lines to events. There is no event for an OOM kill, because the
+    /// kubelet does not create one.
     pub(super) fn events(&mut self, lines: &[LogLine]) -> Vec<Event> {
         let mut events = Vec::new();
         for line in lines {
-            let (spec, pods) = (&self.services[line.service].spec, &self.services[line.service].pods);
-            let pod = line.pod.as_ref().and_then(|name| pods.iter().find(|pod| pod.name == *name));
+            let (spec, pods) = (
+                &self.services[line.service].spec,
+                &self.services[line.service].pods,
+            );
+            let pod = line
+                .pod
+                .as_ref()
+                .and_then(|name| pods.iter().find(|pod| pod.name == *name));
             let (reason, about, note) = match (line.reason, pod) {
                 (Some("BackOff"), Some(pod)) => {
-                    let note =
-                        format!("Back-off restarting failed container {} in pod {}_{}({})", spec.name, pod.name, spec.namespace, pod.uid);
-                    ("BackOff", ("v1", "Pod", pod.name.clone(), pod.uid.clone()), note)
+                    let note = format!(
+                        "Back-off restarting failed container {} in pod {}_{}({})",
+                        spec.name, pod.name, spec.namespace, pod.uid
+                    );
+                    (
+                        "BackOff",
+                        ("v1", "Pod", pod.name.clone(), pod.uid.clone()),
+                        note,
+                    )
                 }
                 (Some("ScalingReplicaSet" | "SuccessfulRescale"), _) => {
-                    let uid = self.store.get(&objects::deployment_key(spec)).and_then(|object| object["metadata"]["uid"].as_str());
-                    let about = ("apps/v1", spec.controller.as_str(), spec.name.to_owned(), uid.unwrap_or_default().to_owned());
-                    let hash = self.services[line.service].deployment.as_ref().map_or("", |view| view.template_hash.as_str());
-                    let change = line.body.split_once(" from ").map_or("0 to 1", |(_, change)| change.trim_end_matches(" replicas"));
-                    let is_up = change.split_once(" to ").is_some_and(|(from, to)| from.parse::<u32>().ok() < to.parse().ok());
+                    let uid = self
+                        .store
+                        .get(&objects::deployment_key(spec))
+                        .and_then(|object| object["metadata"]["uid"].as_str());
+                    let about = (
+                        "apps/v1",
+                        spec.controller.as_str(),
+                        spec.name.to_owned(),
+                        uid.unwrap_or_default().to_owned(),
+                    );
+                    let hash = self.services[line.service]
+                        .deployment
+                        .as_ref()
+                        .map_or("", |view| view.template_hash.as_str());
+                    let change = line
+                        .body
+                        .split_once(" from ")
+                        .map_or("0 to 1", |(_, change)| change.trim_end_matches(" replicas"));
+                    let is_up = change
+                        .split_once(" to ")
+                        .is_some_and(|(from, to)| from.parse::<u32>().ok() < to.parse().ok());
                     let way = if is_up { "up" } else { "down" };
-                    ("ScalingReplicaSet", about, format!("Scaled {way} replica set {}-{hash} from {change}", spec.name))
+                    (
+                        "ScalingReplicaSet",
+                        about,
+                        format!(
+                            "Scaled {way} replica set {}-{hash} from {change}",
+                            spec.name
+                        ),
+                    )
                 }
                 _ => continue,
             };
-            // Repeated events about one object with the same message share one event and increase its count.
+            // Repeated events about one object with the same message share one event and increase
+            // its count.
             let of_same = (format!("{}/{}", about.2, hash_text(&note)), reason);
             let times = self.exported.events.entry(of_same).or_default();
             *times += 1;
@@ -76,7 +115,11 @@ impl Event {
     fn object(&self) -> Vec<KeyValue> {
         let (api_version, kind, name, uid) = &self.about;
         let at = self.at.to_rfc3339();
-        let component = if self.node.is_some() { "kubelet" } else { "deployment-controller" };
+        let component = if self.node.is_some() {
+            "kubelet"
+        } else {
+            "deployment-controller"
+        };
         let mut source = vec![text("component", component)];
         source.extend(self.node.map(|node| text("host", node)));
         let mut regarding = vec![
@@ -86,11 +129,21 @@ impl Event {
             text("namespace", self.namespace),
             text("uid", uid.clone()),
         ];
-        regarding.extend(self.container.map(|container| text("fieldPath", format!("spec.containers{{{container}}}"))));
+        regarding.extend(
+            self.container
+                .map(|container| text("fieldPath", format!("spec.containers{{{container}}}"))),
+        );
         vec![
             text("apiVersion", "events.k8s.io/v1"),
             text("kind", "Event"),
-            text("type", if self.reason == "BackOff" { "Warning" } else { "Normal" }),
+            text(
+                "type",
+                if self.reason == "BackOff" {
+                    "Warning"
+                } else {
+                    "Normal"
+                },
+            ),
             text("reason", self.reason),
             text("note", self.note.clone()),
             empty("eventTime"),
@@ -118,12 +171,24 @@ impl Event {
 impl Sender<'_> {
     pub(super) fn event_records(&self, events: Vec<Event>) -> Vec<otlp::ResourceLogs> {
         let sent = events.into_iter().map(|event| {
-            let change = if event.times == 1 { "ADDED" } else { "MODIFIED" };
-            let body = KeyValueList { values: vec![text("type", change), map("object", event.object())] };
+            let change = if event.times == 1 {
+                "ADDED"
+            } else {
+                "MODIFIED"
+            };
+            let body = KeyValueList {
+                values: vec![text("type", change), map("object", event.object())],
+            };
             let record = otlp::LogRecord {
                 observed_time_unix_nano: nanos(event.at),
-                body: Some(AnyValue { value: Some(Value::KvlistValue(body)) }),
-                attributes: vec![text("k8s.resource.name", "events"), text("event.domain", "k8s"), text("event.name", event.name())],
+                body: Some(AnyValue {
+                    value: Some(Value::KvlistValue(body)),
+                }),
+                attributes: vec![
+                    text("k8s.resource.name", "events"),
+                    text("event.domain", "k8s"),
+                    text("event.name", event.name()),
+                ],
                 ..otlp::LogRecord::default()
             };
             let mut attributes = vec![text("k8s.namespace.name", event.namespace)];

@@ -1,7 +1,9 @@
-//! Samples of a Prometheus that scrapes kube-state-metrics, the kubelets with cAdvisor, and node-exporter, as kube-prometheus-stack sets
-//! it up. No program exposes metrics of its own, so nothing is known about requests.
+//! Samples of a Prometheus that scrapes kube-state-metrics, the kubelets with cAdvisor, and
+//! node-exporter, as kube-prometheus-stack sets it up. No program exposes metrics of its own, so
+//! nothing is known about requests.
 //!
-//! Names and labels match kube-state-metrics 2, Kubernetes 1.33 and node-exporter 1. This module creates only the series that pass the `remote_write` filter that Picket prints.
+//! Names and labels match kube-state-metrics 2, Kubernetes 1.33 and node-exporter 1. This module
+//! creates only the series that pass the `remote_write` filter that Picket prints.
 
 use super::measured::{MeasuredContainer, MeasuredPod, jitter};
 use super::{Sender, is_due};
@@ -22,19 +24,38 @@ const DISK_BYTES: f64 = 120e9;
 
 type Labels<'a> = &'a [(&'a str, &'a str)];
 
-/// Kind of a workload, and its series in kube-state-metrics, each with the object's field that contains the value.
+/// Kind of a workload, and its series in kube-state-metrics, each with the object's field that
+/// contains the value.
 type Workload = (&'static str, [(&'static str, &'static str); 2]);
 
 const WORKLOADS: [Workload; 3] = [
     (
         "Deployment",
-        [("kube_deployment_spec_replicas", "/spec/replicas"), ("kube_deployment_status_replicas_available", "/status/availableReplicas")],
+        [
+            ("kube_deployment_spec_replicas", "/spec/replicas"),
+            (
+                "kube_deployment_status_replicas_available",
+                "/status/availableReplicas",
+            ),
+        ],
     ),
-    ("StatefulSet", [("kube_statefulset_replicas", "/spec/replicas"), ("kube_statefulset_status_replicas_ready", "/status/readyReplicas")]),
+    (
+        "StatefulSet",
+        [
+            ("kube_statefulset_replicas", "/spec/replicas"),
+            (
+                "kube_statefulset_status_replicas_ready",
+                "/status/readyReplicas",
+            ),
+        ],
+    ),
     (
         "DaemonSet",
         [
-            ("kube_daemonset_status_desired_number_scheduled", "/status/desiredNumberScheduled"),
+            (
+                "kube_daemonset_status_desired_number_scheduled",
+                "/status/desiredNumberScheduled",
+            ),
             ("kube_daemonset_status_number_ready", "/status/numberReady"),
         ],
     ),
@@ -51,8 +72,15 @@ struct Scrape<'a> {
 impl Scrape<'_> {
     fn add(&mut self, name: &str, labels: &[Labels<'_>], value: f64) {
         let name = [("__name__", name)];
-        let all = self.target.iter().chain(labels.iter().copied().flatten()).chain(&name);
-        let labels = all.filter(|(_, value)| !value.is_empty()).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let all = self
+            .target
+            .iter()
+            .chain(labels.iter().copied().flatten())
+            .chain(&name);
+        let labels = all
+            .filter(|(_, value)| !value.is_empty())
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect();
         self.samples.push((labels, self.at, value));
     }
 }
@@ -72,22 +100,52 @@ impl Sender<'_> {
                 ("endpoint", "http"),
                 ("service", "kube-prometheus-stack-kube-state-metrics"),
                 ("namespace", "monitoring"),
-                ("pod", "kube-prometheus-stack-kube-state-metrics-7c9d4b8f6-x2x7k"),
+                (
+                    "pod",
+                    "kube-prometheus-stack-kube-state-metrics-7c9d4b8f6-x2x7k",
+                ),
                 ("container", "kube-state-metrics"),
             ];
-            self.state(&mut Scrape { target, at, samples: &mut samples });
+            self.state(&mut Scrape {
+                target,
+                at,
+                samples: &mut samples,
+            });
         }
         for node in NODES {
             if is_due(&format!("kubelet of {node}"), INTERVAL_S, second) {
                 let instance = address(node, 10_250);
                 let of_kubelet = |path| {
-                    [("job", "kubelet"), ("instance", &*instance), ("endpoint", "https-metrics"), ("metrics_path", path), ("node", node)]
+                    [
+                        ("job", "kubelet"),
+                        ("instance", &*instance),
+                        ("endpoint", "https-metrics"),
+                        ("metrics_path", path),
+                        ("node", node),
+                    ]
                 };
-                self.containers_of(node, &mut Scrape { target: &of_kubelet("/metrics/cadvisor"), at, samples: &mut samples });
-                self.volumes_of(node, &mut Scrape { target: &of_kubelet("/metrics"), at, samples: &mut samples });
+                self.containers_of(
+                    node,
+                    &mut Scrape {
+                        target: &of_kubelet("/metrics/cadvisor"),
+                        at,
+                        samples: &mut samples,
+                    },
+                );
+                self.volumes_of(
+                    node,
+                    &mut Scrape {
+                        target: &of_kubelet("/metrics"),
+                        at,
+                        samples: &mut samples,
+                    },
+                );
             }
             if is_due(&format!("node-exporter of {node}"), INTERVAL_S, second) {
-                let (instance, pod) = (address(node, 9_100), format!("kube-prometheus-stack-prometheus-node-exporter-{node}"));
+                let (instance, pod) = (
+                    address(node, 9_100),
+                    format!("kube-prometheus-stack-prometheus-node-exporter-{node}"),
+                );
                 let target: Labels<'_> = &[
                     ("job", "node-exporter"),
                     ("instance", &instance),
@@ -96,11 +154,31 @@ impl Sender<'_> {
                     ("pod", &pod),
                     ("container", "node-exporter"),
                 ];
-                let mut scrape = Scrape { target, at, samples: &mut samples };
-                scrape.add("node_uname_info", &[&[("nodename", node), ("sysname", "Linux"), ("machine", "x86_64")]], 1.0);
-                let disk: Labels<'_> = &[("device", "/dev/nvme0n1p1"), ("fstype", "ext4"), ("mountpoint", "/")];
+                let mut scrape = Scrape {
+                    target,
+                    at,
+                    samples: &mut samples,
+                };
+                scrape.add(
+                    "node_uname_info",
+                    &[&[
+                        ("nodename", node),
+                        ("sysname", "Linux"),
+                        ("machine", "x86_64"),
+                    ]],
+                    1.0,
+                );
+                let disk: Labels<'_> = &[
+                    ("device", "/dev/nvme0n1p1"),
+                    ("fstype", "ext4"),
+                    ("mountpoint", "/"),
+                ];
                 scrape.add("node_filesystem_size_bytes", &[disk], DISK_BYTES);
-                scrape.add("node_filesystem_avail_bytes", &[disk], (66e9 + 4e6 * jitter(node, at, 1)).round());
+                scrape.add(
+                    "node_filesystem_avail_bytes",
+                    &[disk],
+                    (66e9 + 4e6 * jitter(node, at, 1)).round(),
+                );
             }
         }
         samples
@@ -114,21 +192,46 @@ impl Sender<'_> {
                 let workload = kind.to_ascii_lowercase();
                 for (name, field) in series {
                     let value = object.pointer(field).and_then(Value::as_f64).unwrap_or(0.0);
-                    scrape.add(name, &[&[("namespace", named("namespace")), (&workload, named("name"))]], value);
+                    scrape.add(
+                        name,
+                        &[&[
+                            ("namespace", named("namespace")),
+                            (&workload, named("name")),
+                        ]],
+                        value,
+                    );
                 }
             }
         }
         for pod in self.pods {
-            let of_pod: Labels<'_> = &[("namespace", pod.namespace), ("pod", pod.name), ("uid", pod.uid)];
+            let of_pod: Labels<'_> = &[
+                ("namespace", pod.namespace),
+                ("pod", pod.name),
+                ("uid", pod.uid),
+            ];
             let process = self.process(pod);
             for container in &pod.containers {
                 let own: Labels<'_> = &[("container", container.name)];
                 let is_main = container.name == pod.workload.1;
-                scrape.add("kube_pod_container_status_restarts_total", &[of_pod, own], f64::from(container.restarts));
-                scrape.add("kube_pod_container_status_ready", &[of_pod, own], f64::from(u8::from(container.is_ready)));
+                scrape.add(
+                    "kube_pod_container_status_restarts_total",
+                    &[of_pod, own],
+                    f64::from(container.restarts),
+                );
+                scrape.add(
+                    "kube_pod_container_status_ready",
+                    &[of_pod, own],
+                    f64::from(u8::from(container.is_ready)),
+                );
                 for (name, reason) in [
-                    ("kube_pod_container_status_last_terminated_reason", process.and_then(|process| process.last_terminated)),
-                    ("kube_pod_container_status_waiting_reason", process.and_then(Pod::waiting)),
+                    (
+                        "kube_pod_container_status_last_terminated_reason",
+                        process.and_then(|process| process.last_terminated),
+                    ),
+                    (
+                        "kube_pod_container_status_waiting_reason",
+                        process.and_then(Pod::waiting),
+                    ),
                 ] {
                     if let Some(reason) = reason.filter(|_| is_main) {
                         scrape.add(name, &[of_pod, own, &[("reason", reason)]], 1.0);
@@ -138,26 +241,62 @@ impl Sender<'_> {
             }
             if let Some(claim) = self.claim(pod) {
                 let volume: Labels<'_> = &[("persistentvolumeclaim", &claim), ("volume", "data")];
-                scrape.add("kube_pod_spec_volumes_persistentvolumeclaims_info", &[of_pod, volume], 1.0);
+                scrape.add(
+                    "kube_pod_spec_volumes_persistentvolumeclaims_info",
+                    &[of_pod, volume],
+                    1.0,
+                );
             }
         }
     }
 
     /// Adds the cAdvisor series for the pods and running containers of a node.
     fn containers_of(&self, node: &str, scrape: &mut Scrape<'_>) {
-        for pod in self.pods.iter().filter(|pod| pod.node == node && pod.phase == 2) {
+        for pod in self
+            .pods
+            .iter()
+            .filter(|pod| pod.node == node && pod.phase == 2)
+        {
             let of_pod: Labels<'_> = &[("namespace", pod.namespace), ("pod", pod.name)];
-            let slice = format!("/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod{}.slice", pod.uid.replace('-', "_"));
-            let running = || pod.containers.iter().filter(|container| container.is_running);
+            let slice = format!(
+                "/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod{}.slice",
+                pod.uid.replace('-', "_")
+            );
+            let running = || {
+                pod.containers
+                    .iter()
+                    .filter(|container| container.is_running)
+            };
             let memory_bytes: f64 = running().map(|container| container.memory_bytes).sum();
             let whole: Labels<'_> = &[("id", &slice)];
-            scrape.add("container_memory_working_set_bytes", &[of_pod, whole], memory_bytes.round());
-            scrape.add("container_cpu_usage_seconds_total", &[of_pod, whole, &[("cpu", "total")]], running().map(|c| c.cpu_s).sum());
+            scrape.add(
+                "container_memory_working_set_bytes",
+                &[of_pod, whole],
+                memory_bytes.round(),
+            );
+            scrape.add(
+                "container_cpu_usage_seconds_total",
+                &[of_pod, whole, &[("cpu", "total")]],
+                running().map(|c| c.cpu_s).sum(),
+            );
             for container in running() {
                 let id = format!("{slice}/cri-containerd-{}.scope", container.id);
-                let own: Labels<'_> = &[("container", container.name), ("id", &id), ("image", container.image), ("name", &container.id)];
-                scrape.add("container_memory_working_set_bytes", &[of_pod, own], container.memory_bytes.round());
-                scrape.add("container_cpu_usage_seconds_total", &[of_pod, own, &[("cpu", "total")]], container.cpu_s);
+                let own: Labels<'_> = &[
+                    ("container", container.name),
+                    ("id", &id),
+                    ("image", container.image),
+                    ("name", &container.id),
+                ];
+                scrape.add(
+                    "container_memory_working_set_bytes",
+                    &[of_pod, own],
+                    container.memory_bytes.round(),
+                );
+                scrape.add(
+                    "container_cpu_usage_seconds_total",
+                    &[of_pod, own, &[("cpu", "total")]],
+                    container.cpu_s,
+                );
             }
         }
     }
@@ -165,18 +304,32 @@ impl Sender<'_> {
     /// Adds the kubelet's series for the volumes on a node.
     fn volumes_of(&self, node: &str, scrape: &mut Scrape<'_>) {
         for pod in self.pods.iter().filter(|pod| pod.node == node) {
-            let volume = pod.place.and_then(|(service, _)| self.cluster.services[service].volume.as_ref());
+            let volume = pod
+                .place
+                .and_then(|(service, _)| self.cluster.services[service].volume.as_ref());
             if let (Some(claim), Some(volume)) = (self.claim(pod), volume) {
-                let labels: Labels<'_> = &[("namespace", pod.namespace), ("persistentvolumeclaim", &claim)];
-                scrape.add("kubelet_volume_stats_available_bytes", &[labels], (volume.capacity_bytes - volume.used_bytes).max(0.0).round());
-                scrape.add("kubelet_volume_stats_capacity_bytes", &[labels], volume.capacity_bytes);
+                let labels: Labels<'_> = &[
+                    ("namespace", pod.namespace),
+                    ("persistentvolumeclaim", &claim),
+                ];
+                scrape.add(
+                    "kubelet_volume_stats_available_bytes",
+                    &[labels],
+                    (volume.capacity_bytes - volume.used_bytes).max(0.0).round(),
+                );
+                scrape.add(
+                    "kubelet_volume_stats_capacity_bytes",
+                    &[labels],
+                    volume.capacity_bytes,
+                );
             }
         }
     }
 
     /// Returns the simulated pod, or `None` for a background pod.
     fn process(&self, pod: &MeasuredPod<'_>) -> Option<&Pod> {
-        pod.place.map(|(service, process)| &self.cluster.services[service].pods[process])
+        pod.place
+            .map(|(service, process)| &self.cluster.services[service].pods[process])
     }
 
     fn claim(&self, pod: &MeasuredPod<'_>) -> Option<String> {
@@ -185,15 +338,48 @@ impl Sender<'_> {
     }
 }
 
-fn amounts(container: &MeasuredContainer<'_>, node: &str, [of_pod, own]: [Labels<'_>; 2], scrape: &mut Scrape<'_>) {
+fn amounts(
+    container: &MeasuredContainer<'_>,
+    node: &str,
+    [of_pod, own]: [Labels<'_>; 2],
+    scrape: &mut Scrape<'_>,
+) {
     for (name, resource, unit, amount) in [
-        ("kube_pod_container_resource_requests", "cpu", "core", container.cpu_request),
-        ("kube_pod_container_resource_requests", "memory", "byte", container.memory_request),
-        ("kube_pod_container_resource_limits", "cpu", "core", container.cpu_limit),
-        ("kube_pod_container_resource_limits", "memory", "byte", container.memory_limit),
+        (
+            "kube_pod_container_resource_requests",
+            "cpu",
+            "core",
+            container.cpu_request,
+        ),
+        (
+            "kube_pod_container_resource_requests",
+            "memory",
+            "byte",
+            container.memory_request,
+        ),
+        (
+            "kube_pod_container_resource_limits",
+            "cpu",
+            "core",
+            container.cpu_limit,
+        ),
+        (
+            "kube_pod_container_resource_limits",
+            "memory",
+            "byte",
+            container.memory_limit,
+        ),
     ] {
         if let Some(amount) = amount {
-            scrape.add(name, &[of_pod, own, &[("resource", resource), ("unit", unit), ("node", node)]], amount);
+            scrape.add(
+                name,
+                &[
+                    of_pod,
+                    own,
+                    &[("resource", resource), ("unit", unit), ("node", node)],
+                ],
+                amount,
+            );
         }
     }
 }
@@ -208,15 +394,26 @@ mod tests {
 
     #[test]
     fn scrapes_every_30s_without_request_metrics() {
-        let mut cluster = SimCluster::new("east", 1, Timestamp(0), Emitter::Exporters.parameters(Scenario::Demo));
+        let mut cluster = SimCluster::new(
+            "east",
+            1,
+            Timestamp(0),
+            Emitter::Exporters.parameters(Scenario::Demo),
+        );
         let mut times: BTreeMap<String, Vec<i64>> = BTreeMap::new();
         for second in (5..=120).step_by(5) {
             cluster.advance(Timestamp(second * 1_000));
             assert!(cluster.telemetry_is_due());
             let telemetry = cluster.telemetry();
-            assert!(telemetry.metrics.resource_metrics.is_empty() && telemetry.traces.resource_spans.is_empty());
+            assert!(
+                telemetry.metrics.resource_metrics.is_empty()
+                    && telemetry.traces.resource_spans.is_empty()
+            );
             for (labels, at, value) in &telemetry.samples {
-                assert!(value.is_finite() && !labels["__name__"].contains("request_"), "{labels:?}");
+                assert!(
+                    value.is_finite() && !labels["__name__"].contains("request_"),
+                    "{labels:?}"
+                );
                 let scrapes = times.entry(labels["instance"].clone()).or_default();
                 if scrapes.last() != Some(&at.0) {
                     scrapes.push(at.0);
@@ -225,7 +422,10 @@ mod tests {
         }
         assert!(times.len() > 4, "{times:?}");
         for scrapes in times.values() {
-            assert!(scrapes.len() == 4 && scrapes.windows(2).all(|pair| pair[1] - pair[0] == 30_000), "{times:?}");
+            assert!(
+                scrapes.len() == 4 && scrapes.windows(2).all(|pair| pair[1] - pair[0] == 30_000),
+                "{times:?}"
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Adds the attributes of the `k8sattributes` processor to a resource. Existing values are never replaced.
+//! Adds the attributes of the `k8sattributes` processor to a resource. Existing values are never
+//! replaced.
 
 use super::Sender;
 use super::measured::{MeasuredContainer, MeasuredPod};
@@ -50,13 +51,23 @@ impl Sender<'_> {
             None => {}
         }
         // Add the container's attributes only if the signal names it or the pod has no other.
-        let only = if let [only] = pod.containers.as_slice() { Some(only) } else { None };
+        let only = if let [only] = pod.containers.as_slice() {
+            Some(only)
+        } else {
+            None
+        };
         if let Some(container) = container.or(only) {
-            let (image, tag) = container.image.rsplit_once(':').unwrap_or((container.image, "latest"));
+            let (image, tag) = container
+                .image
+                .rsplit_once(':')
+                .unwrap_or((container.image, "latest"));
             add("k8s.container.name", container.name);
             add("container.image.name", image);
             add("container.image.tag", tag);
-            add("service.instance.id", &format!("{}.{}.{}", pod.namespace, pod.name, container.name));
+            add(
+                "service.instance.id",
+                &format!("{}.{}.{}", pod.namespace, pod.name, container.name),
+            );
             add("service.version", version_of(container.image));
         }
     }
@@ -76,5 +87,12 @@ impl Sender<'_> {
 /// Derives a uuid from a text.
 pub(super) fn uuid(of: &str) -> String {
     let (a, b) = (hash_text(of), mix(hash_text(of)));
-    format!("{:08x}-{:04x}-4{:03x}-8{:03x}-{:012x}", a >> 32, (a >> 16) & 0xffff, a & 0xfff, b >> 52, b & 0xffff_ffff_ffff)
+    format!(
+        "{:08x}-{:04x}-4{:03x}-8{:03x}-{:012x}",
+        a >> 32,
+        (a >> 16) & 0xffff,
+        a & 0xfff,
+        b >> 52,
+        b & 0xffff_ffff_ffff
+    )
 }

@@ -18,27 +18,49 @@ const LOGGED_SHARE: f64 = 0.1;
 const ACCESS_EVERY_S: i64 = 20;
 
 impl Sender<'_> {
-    /// Returns the log records of a batch. `failed` contains the number of failed requests of each service since the last batch.
+    /// Returns the log records of a batch. `failed` contains the number of failed requests of each
+    /// service since the last batch.
     pub(super) fn logs(&self, failed: &[f64], second: i64) -> Vec<otlp::ResourceLogs> {
         let mut sent = Vec::new();
         for (at, service) in self.cluster.services.iter().enumerate() {
-            let pods: Vec<_> = self.pods.iter().filter(|pod| pod.place.is_some_and(|(of, _)| of == at)).collect();
+            let pods: Vec<_> = self
+                .pods
+                .iter()
+                .filter(|pod| pod.place.is_some_and(|(of, _)| of == at))
+                .collect();
             let ready_count = service.ready_pods();
             if ready_count == 0 || service.spec.program == Program::Silent {
                 continue;
             }
-            // Round the fraction up or down at random. The random number is derived from the time, so that runs are reproducible.
+            // Round the fraction up or down at random. The random number is derived from the time,
+            // so that runs are reproducible.
             let due = failed[at] * LOGGED_SHARE;
-            let chance = (mix(self.cluster.now.0.unsigned_abs() ^ at as u64) % 1000) as f64 / 1000.0;
+            let chance =
+                (mix(self.cluster.now.0.unsigned_abs() ^ at as u64) % 1000) as f64 / 1000.0;
             let errors = (due as u64 + u64::from(chance < due.fract())).min(ERRORS_MAX);
-            for (number, pod) in pods.iter().filter(|pod| pod.containers[0].is_ready).enumerate() {
+            for (number, pod) in pods
+                .iter()
+                .filter(|pod| pod.containers[0].is_ready)
+                .enumerate()
+            {
                 let mut lines = Vec::new();
                 if super::is_due(pod.uid, ACCESS_EVERY_S, second) {
-                    lines
-                        .push(("stdout", format!("INFO  GET /{}/4711 200 {:.0}ms", service.spec.name, 1000.0 * service.traffic.latency_s)));
+                    lines.push((
+                        "stdout",
+                        format!(
+                            "INFO  GET /{}/4711 200 {:.0}ms",
+                            service.spec.name,
+                            1000.0 * service.traffic.latency_s
+                        ),
+                    ));
                 }
                 let own = (0..errors).filter(|error| *error as usize % ready_count == number);
-                lines.extend(own.map(|_| ("stderr", format!("ERROR request failed: {}", service.error_message))));
+                lines.extend(own.map(|_| {
+                    (
+                        "stderr",
+                        format!("ERROR request failed: {}", service.error_message),
+                    )
+                }));
                 if !lines.is_empty() {
                     sent.push(self.container_logs(pod, &pod.containers[0], lines));
                 }
@@ -47,9 +69,21 @@ impl Sender<'_> {
         sent
     }
 
-    fn container_logs(&self, pod: &MeasuredPod<'_>, container: &MeasuredContainer<'_>, lines: Vec<(&str, String)>) -> otlp::ResourceLogs {
-        let restarts = if container.name == PROXY { 0 } else { container.restarts };
-        let path = format!("/var/log/pods/{}_{}_{}/{}/{restarts}.log", pod.namespace, pod.name, pod.uid, container.name);
+    fn container_logs(
+        &self,
+        pod: &MeasuredPod<'_>,
+        container: &MeasuredContainer<'_>,
+        lines: Vec<(&str, String)>,
+    ) -> otlp::ResourceLogs {
+        let restarts = if container.name == PROXY {
+            0
+        } else {
+            container.restarts
+        };
+        let path = format!(
+            "/var/log/pods/{}_{}_{}/{}/{restarts}.log",
+            pod.namespace, pod.name, pod.uid, container.name
+        );
         let mut attributes = vec![
             text("k8s.pod.uid", pod.uid),
             text("k8s.container.name", container.name),
@@ -63,15 +97,24 @@ impl Sender<'_> {
             otlp::LogRecord {
                 time_unix_nano: nanos(at),
                 observed_time_unix_nano: nanos(Timestamp(at.0 + 120)),
-                body: Some(AnyValue { value: Some(Value::StringValue(line)) }),
-                attributes: vec![text("log.file.path", path.clone()), text("log.iostream", stream), text("logtag", "F")],
+                body: Some(AnyValue {
+                    value: Some(Value::StringValue(line)),
+                }),
+                attributes: vec![
+                    text("log.file.path", path.clone()),
+                    text("log.iostream", stream),
+                    text("logtag", "F"),
+                ],
                 ..otlp::LogRecord::default()
             }
         };
         let log_records = (0..).zip(lines).map(record).collect();
         otlp::ResourceLogs {
             resource: resource(attributes),
-            scope_logs: vec![otlp::ScopeLogs { log_records, ..otlp::ScopeLogs::default() }],
+            scope_logs: vec![otlp::ScopeLogs {
+                log_records,
+                ..otlp::ScopeLogs::default()
+            }],
             ..otlp::ResourceLogs::default()
         }
     }

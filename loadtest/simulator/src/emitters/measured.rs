@@ -61,8 +61,14 @@ pub(super) fn jitter(of: &str, at: Timestamp, what: u64) -> f64 {
 impl SimCluster {
     /// Returns all pods in the order of their services, followed by those that serve no requests.
     pub(super) fn measured_pods(&self) -> Vec<MeasuredPod<'_>> {
-        let places = self.services.iter().enumerate().flat_map(|(at, service)| (0..service.pods.len()).map(move |pod| (at, pod)));
-        let mut pods: Vec<_> = places.map(|(at, pod)| of_service(&self.services[at], (at, pod))).collect();
+        let places = self
+            .services
+            .iter()
+            .enumerate()
+            .flat_map(|(at, service)| (0..service.pods.len()).map(move |pod| (at, pod)));
+        let mut pods: Vec<_> = places
+            .map(|(at, pod)| of_service(&self.services[at], (at, pod)))
+            .collect();
         pods.extend(self.background.pods.iter().map(of_background));
         pods
     }
@@ -95,9 +101,16 @@ fn of_service(service: &ServiceState, place: (usize, usize)) -> MeasuredPod<'_> 
         uid: &pod.uid,
         node: pod.node,
         workload: (spec.controller.as_str(), spec.name),
-        set: pod.replica_set.as_ref().map(|(name, uid)| ("ReplicaSet", name.as_str(), uid.as_str())),
+        set: pod
+            .replica_set
+            .as_ref()
+            .map(|(name, uid)| ("ReplicaSet", name.as_str(), uid.as_str())),
         created_at: pod.created_at,
-        phase: if pod.waiting() == Some("ContainerCreating") { 1 } else { 2 },
+        phase: if pod.waiting() == Some("ContainerCreating") {
+            1
+        } else {
+            2
+        },
         requests: pod.requests,
         containers,
         place: Some(place),

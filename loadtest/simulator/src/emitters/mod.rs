@@ -1,5 +1,6 @@
-//! Generates telemetry as the Collector and SDKs send it by default, or as Prometheus scrapes it from exporters. Names, units, attributes
-//! and intervals match recordings of real emitters. Data that the recordings lack is not sent.
+//! Generates telemetry as the Collector and SDKs send it by default, or as Prometheus scrapes it
+//! from exporters. Names, units, attributes and intervals match recordings of real emitters. Data
+//! that the recordings lack is not sent.
 
 mod containers;
 mod cpu_time;
@@ -29,7 +30,8 @@ use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequ
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use std::fmt;
 
-/// Interval at which the Collector sends batches, in seconds. All other intervals are multiples of it.
+/// Interval at which the Collector sends batches, in seconds. All other intervals are multiples of
+/// it.
 const BATCH_S: i64 = 5;
 /// Number of traces in one batch after head sampling.
 pub(crate) const TRACES_PER_BATCH: usize = 24;
@@ -37,7 +39,8 @@ pub(crate) const TRACES_PER_BATCH: usize = 24;
 /// The senders of a cluster's telemetry, and their intervals.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Emitter {
-    /// Default settings: SDKs every 60 s, `kubeletstats` every 20 s, `k8s_cluster` every 10 s, and the `k8sattributes` processor.
+    /// Default settings: SDKs every 60 s, `kubeletstats` every 20 s, `k8s_cluster` every 10 s, and
+    /// the `k8sattributes` processor.
     Every60s,
     /// The same without the `k8sattributes` processor.
     Every60sUnmarked,
@@ -45,7 +48,8 @@ pub enum Emitter {
     Every10s,
     /// SDKs every 10, 30 or 60 s.
     Mixed,
-    /// A Prometheus with kube-state-metrics, cAdvisor and node-exporter, and no SDKs. It scrapes every 30 s.
+    /// A Prometheus with kube-state-metrics, cAdvisor and node-exporter, and no SDKs. It scrapes
+    /// every 30 s.
     Exporters,
     /// No telemetry. Only the cluster's API is available.
     ApiOnly,
@@ -60,7 +64,14 @@ struct Intervals {
 }
 
 impl Emitter {
-    pub const ALL: [Self; 6] = [Self::Every60s, Self::Every60sUnmarked, Self::Every10s, Self::Mixed, Self::Exporters, Self::ApiOnly];
+    pub const ALL: [Self; 6] = [
+        Self::Every60s,
+        Self::Every60sUnmarked,
+        Self::Every10s,
+        Self::Mixed,
+        Self::Exporters,
+        Self::ApiOnly,
+    ];
 
     /// Returns the name used on the command line.
     #[must_use]
@@ -78,9 +89,21 @@ impl Emitter {
     /// Returns the intervals of OpenTelemetry senders. `None` if there are none.
     const fn intervals(self) -> Option<Intervals> {
         match self {
-            Self::Every60s | Self::Every60sUnmarked => Some(Intervals { programs: &[60], containers: 20, objects: 10 }),
-            Self::Every10s => Some(Intervals { programs: &[10], containers: 10, objects: 10 }),
-            Self::Mixed => Some(Intervals { programs: &[10, 30, 60], containers: 20, objects: 10 }),
+            Self::Every60s | Self::Every60sUnmarked => Some(Intervals {
+                programs: &[60],
+                containers: 20,
+                objects: 10,
+            }),
+            Self::Every10s => Some(Intervals {
+                programs: &[10],
+                containers: 10,
+                objects: 10,
+            }),
+            Self::Mixed => Some(Intervals {
+                programs: &[10, 30, 60],
+                containers: 20,
+                objects: 10,
+            }),
             Self::Exporters | Self::ApiOnly => None,
         }
     }
@@ -90,8 +113,8 @@ impl Emitter {
         !matches!(self, Self::Every60sUnmarked)
     }
 
-    /// Returns the simulator's parameters for a cluster with this emitter. Faults last at least ten intervals of one minute, and people
-    /// respond more slowly than in the demo.
+    /// Returns the simulator's parameters for a cluster with this emitter. Faults last at least ten
+    /// intervals of one minute, and people respond more slowly than in the demo.
     #[must_use]
     pub fn parameters(self, scenario: Scenario) -> SimParameters {
         SimParameters {
@@ -105,7 +128,8 @@ impl Emitter {
     }
 }
 
-/// Factor by which faults develop more slowly than in the demo, where the shortest last just over a minute.
+/// Factor by which faults develop more slowly than in the demo, where the shortest last just over a
+/// minute.
 pub const PACE: f64 = 10.0;
 
 impl fmt::Display for Emitter {
@@ -126,7 +150,8 @@ impl std::str::FromStr for Emitter {
     }
 }
 
-/// Returns true if a sender with this interval exports at this second. Each sender has its own offset.
+/// Returns true if a sender with this interval exports at this second. Each sender has its own
+/// offset.
 fn is_due(sender: &str, interval_s: i64, second: i64) -> bool {
     let phase = (hash_text(sender) % (interval_s / BATCH_S).unsigned_abs()) as i64 * BATCH_S;
     second % interval_s == phase
@@ -135,7 +160,11 @@ fn is_due(sender: &str, interval_s: i64, second: i64) -> bool {
 impl SimCluster {
     /// Returns true if the Collector's next batch is due.
     pub(crate) fn batch_is_due(&self, emitter: Emitter) -> bool {
-        emitter != Emitter::ApiOnly && self.now.since_ms(self.exported.until.unwrap_or(self.started_at)) >= BATCH_S * 1000
+        emitter != Emitter::ApiOnly
+            && self
+                .now
+                .since_ms(self.exported.until.unwrap_or(self.started_at))
+                >= BATCH_S * 1000
     }
 
     /// Returns the Collector's next batch.
@@ -143,7 +172,11 @@ impl SimCluster {
         let since = self.exported.until.unwrap_or(self.started_at);
         let lines = std::mem::take(&mut self.log_lines);
         let requests = self.sample(since, TRACES_PER_BATCH);
-        let failed: Vec<f64> = self.services.iter_mut().map(|service| std::mem::take(&mut service.failed_requests)).collect();
+        let failed: Vec<f64> = self
+            .services
+            .iter_mut()
+            .map(|service| std::mem::take(&mut service.failed_requests))
+            .collect();
         for service in &mut self.services {
             service.flow_bytes.clear();
         }
@@ -160,7 +193,12 @@ impl SimCluster {
             let mut cpu_times = std::mem::take(&mut self.exported.cpu_times);
             let pods = self.measured_pods();
             cpu_times.count(&pods);
-            let sender = Sender { cluster: self, pods: &pods, cpu_times: &cpu_times, k8sattributes: emitter.has_k8sattributes() };
+            let sender = Sender {
+                cluster: self,
+                pods: &pods,
+                cpu_times: &cpu_times,
+                k8sattributes: emitter.has_k8sattributes(),
+            };
             let metrics = &mut telemetry.metrics.resource_metrics;
             sender.containers(&intervals, second, metrics);
             if second % intervals.objects == 0 {
@@ -169,11 +207,19 @@ impl SimCluster {
             sender.programs(&intervals, second, metrics);
             telemetry.traces.resource_spans = sender.spans(requests);
             telemetry.logs.resource_logs = sender.logs(&failed, second);
-            telemetry.logs.resource_logs.extend(sender.event_records(events));
+            telemetry
+                .logs
+                .resource_logs
+                .extend(sender.event_records(events));
             self.exported.cpu_times = cpu_times;
         }
         if emitter == Emitter::Exporters {
-            let sender = Sender { cluster: self, pods: &self.measured_pods(), cpu_times: &self.exported.cpu_times, k8sattributes: false };
+            let sender = Sender {
+                cluster: self,
+                pods: &self.measured_pods(),
+                cpu_times: &self.exported.cpu_times,
+                k8sattributes: false,
+            };
             telemetry.samples = sender.scraped(second);
         }
         self.exported.until = Some(self.now);

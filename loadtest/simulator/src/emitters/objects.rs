@@ -7,7 +7,8 @@ use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
 use serde_json::Value;
 
-const SCOPE: &str = "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/k8sclusterreceiver";
+const SCOPE: &str =
+    "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/k8sclusterreceiver";
 
 /// A metric's name, its unit, and the object field that contains its value.
 type Field = (&'static str, &'static str, &'static str);
@@ -18,13 +19,27 @@ const KINDS: [(&str, &str, &str, &[Field]); 6] = [
         "apps/v1",
         "Deployment",
         "k8s.deployment",
-        &[("k8s.deployment.desired", "{pod}", "/spec/replicas"), ("k8s.deployment.available", "{pod}", "/status/availableReplicas")],
+        &[
+            ("k8s.deployment.desired", "{pod}", "/spec/replicas"),
+            (
+                "k8s.deployment.available",
+                "{pod}",
+                "/status/availableReplicas",
+            ),
+        ],
     ),
     (
         "apps/v1",
         "ReplicaSet",
         "k8s.replicaset",
-        &[("k8s.replicaset.desired", "{pod}", "/spec/replicas"), ("k8s.replicaset.available", "{pod}", "/status/availableReplicas")],
+        &[
+            ("k8s.replicaset.desired", "{pod}", "/spec/replicas"),
+            (
+                "k8s.replicaset.available",
+                "{pod}",
+                "/status/availableReplicas",
+            ),
+        ],
     ),
     (
         "apps/v1",
@@ -32,9 +47,21 @@ const KINDS: [(&str, &str, &str, &[Field]); 6] = [
         "k8s.statefulset",
         &[
             ("k8s.statefulset.desired_pods", "{pod}", "/spec/replicas"),
-            ("k8s.statefulset.ready_pods", "{pod}", "/status/readyReplicas"),
-            ("k8s.statefulset.current_pods", "{pod}", "/status/currentReplicas"),
-            ("k8s.statefulset.updated_pods", "{pod}", "/status/updatedReplicas"),
+            (
+                "k8s.statefulset.ready_pods",
+                "{pod}",
+                "/status/readyReplicas",
+            ),
+            (
+                "k8s.statefulset.current_pods",
+                "{pod}",
+                "/status/currentReplicas",
+            ),
+            (
+                "k8s.statefulset.updated_pods",
+                "{pod}",
+                "/status/updatedReplicas",
+            ),
         ],
     ),
     (
@@ -42,20 +69,41 @@ const KINDS: [(&str, &str, &str, &[Field]); 6] = [
         "DaemonSet",
         "k8s.daemonset",
         &[
-            ("k8s.daemonset.current_scheduled_nodes", "{node}", "/status/currentNumberScheduled"),
-            ("k8s.daemonset.desired_scheduled_nodes", "{node}", "/status/desiredNumberScheduled"),
-            ("k8s.daemonset.misscheduled_nodes", "{node}", "/status/numberMisscheduled"),
+            (
+                "k8s.daemonset.current_scheduled_nodes",
+                "{node}",
+                "/status/currentNumberScheduled",
+            ),
+            (
+                "k8s.daemonset.desired_scheduled_nodes",
+                "{node}",
+                "/status/desiredNumberScheduled",
+            ),
+            (
+                "k8s.daemonset.misscheduled_nodes",
+                "{node}",
+                "/status/numberMisscheduled",
+            ),
             ("k8s.daemonset.ready_nodes", "{node}", "/status/numberReady"),
         ],
     ),
-    ("batch/v1", "CronJob", "k8s.cronjob", &[("k8s.cronjob.active_jobs", "{job}", "/status/active")]),
+    (
+        "batch/v1",
+        "CronJob",
+        "k8s.cronjob",
+        &[("k8s.cronjob.active_jobs", "{job}", "/status/active")],
+    ),
     (
         "batch/v1",
         "Job",
         "k8s.job",
         &[
             ("k8s.job.active_pods", "{pod}", "/status/active"),
-            ("k8s.job.desired_successful_pods", "{pod}", "/spec/completions"),
+            (
+                "k8s.job.desired_successful_pods",
+                "{pod}",
+                "/spec/completions",
+            ),
             ("k8s.job.failed_pods", "{pod}", "/status/failed"),
             ("k8s.job.max_parallel_pods", "{pod}", "/spec/parallelism"),
             ("k8s.job.successful_pods", "{pod}", "/status/succeeded"),
@@ -73,8 +121,16 @@ fn read(object: &Value, pointer: &str) -> f64 {
 
 impl Sender<'_> {
     pub(super) fn objects(&self, sent: &mut Vec<otlp::ResourceMetrics>) {
-        let span = Span { from: self.cluster.started_at, at: self.cluster.now };
-        let mut push = |attributes: Vec<KeyValue>, metrics| sent.push(resource_metrics(attributes, vec![(SCOPE, VERSION, metrics)]));
+        let span = Span {
+            from: self.cluster.started_at,
+            at: self.cluster.now,
+        };
+        let mut push = |attributes: Vec<KeyValue>, metrics| {
+            sent.push(resource_metrics(
+                attributes,
+                vec![(SCOPE, VERSION, metrics)],
+            ))
+        };
         for (api_version, kind, prefix, fields) in KINDS {
             for object in self.cluster.store.list(api_version, kind, None) {
                 let named = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
@@ -84,19 +140,34 @@ impl Sender<'_> {
                     text("k8s.namespace.name", named("namespace")),
                 ];
                 self.add_namespace_attribute(&mut attributes, named("namespace"));
-                push(attributes, fields.iter().map(|(name, unit, field)| span.int(name, unit, read(&object, field))).collect());
+                push(
+                    attributes,
+                    fields
+                        .iter()
+                        .map(|(name, unit, field)| span.int(name, unit, read(&object, field)))
+                        .collect(),
+                );
             }
         }
         for object in self.cluster.store.list("v1", "Namespace", None) {
             let named = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
-            let mut attributes = vec![text("k8s.namespace.name", named("name")), text("k8s.namespace.uid", named("uid"))];
+            let mut attributes = vec![
+                text("k8s.namespace.name", named("name")),
+                text("k8s.namespace.uid", named("uid")),
+            ];
             self.add_namespace_attribute(&mut attributes, named("name"));
             push(attributes, vec![span.int("k8s.namespace.phase", "", 1.0)]);
         }
         for object in self.cluster.store.list("v1", "Node", None) {
             let named = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
-            let attributes = vec![text("k8s.node.name", named("name")), text("k8s.node.uid", named("uid"))];
-            push(attributes, vec![span.int("k8s.node.condition_ready", "", 1.0)]);
+            let attributes = vec![
+                text("k8s.node.name", named("name")),
+                text("k8s.node.uid", named("uid")),
+            ];
+            push(
+                attributes,
+                vec![span.int("k8s.node.condition_ready", "", 1.0)],
+            );
         }
         for pod in self.pods {
             let identity = || {
@@ -109,9 +180,15 @@ impl Sender<'_> {
             };
             let mut attributes = identity();
             self.add_pod_attributes(&mut attributes, pod, None);
-            push(attributes, vec![span.int("k8s.pod.phase", "", pod.phase as f64)]);
+            push(
+                attributes,
+                vec![span.int("k8s.pod.phase", "", pod.phase as f64)],
+            );
             for container in &pod.containers {
-                let (image, tag) = container.image.rsplit_once(':').unwrap_or((container.image, "latest"));
+                let (image, tag) = container
+                    .image
+                    .rsplit_once(':')
+                    .unwrap_or((container.image, "latest"));
                 let mut attributes = identity();
                 attributes.extend([
                     text("container.id", container.id.clone()),
@@ -121,14 +198,30 @@ impl Sender<'_> {
                 ]);
                 self.add_pod_attributes(&mut attributes, pod, Some(container));
                 let limits = [
-                    container.cpu_request.map(|value| span.double("k8s.container.cpu_request", "{cpu}", value)),
-                    container.cpu_limit.map(|value| span.double("k8s.container.cpu_limit", "{cpu}", value)),
-                    container.memory_request.map(|value| span.int("k8s.container.memory_request", "By", value)),
-                    container.memory_limit.map(|value| span.int("k8s.container.memory_limit", "By", value)),
+                    container
+                        .cpu_request
+                        .map(|value| span.double("k8s.container.cpu_request", "{cpu}", value)),
+                    container
+                        .cpu_limit
+                        .map(|value| span.double("k8s.container.cpu_limit", "{cpu}", value)),
+                    container
+                        .memory_request
+                        .map(|value| span.int("k8s.container.memory_request", "By", value)),
+                    container
+                        .memory_limit
+                        .map(|value| span.int("k8s.container.memory_limit", "By", value)),
                 ];
                 let mut metrics: Vec<_> = limits.into_iter().flatten().collect();
-                metrics.push(span.int("k8s.container.ready", "", f64::from(u8::from(container.is_ready))));
-                metrics.push(span.int("k8s.container.restarts", "{restart}", f64::from(container.restarts)));
+                metrics.push(span.int(
+                    "k8s.container.ready",
+                    "",
+                    f64::from(u8::from(container.is_ready)),
+                ));
+                metrics.push(span.int(
+                    "k8s.container.restarts",
+                    "{restart}",
+                    f64::from(container.restarts),
+                ));
                 push(attributes, metrics);
             }
         }

@@ -1,6 +1,8 @@
 //! Builds the basic elements of OTLP.
 
-use opentelemetry_proto::tonic::common::v1::{AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList, any_value::Value};
+use opentelemetry_proto::tonic::common::v1::{
+    AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList, any_value::Value,
+};
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use otlp::number_data_point::Value as Number;
@@ -11,7 +13,11 @@ pub(super) fn nanos(at: Timestamp) -> u64 {
 }
 
 fn pair(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
+    KeyValue {
+        key: key.to_owned(),
+        value: Some(AnyValue { value: Some(value) }),
+        ..KeyValue::default()
+    }
 }
 
 pub(super) fn text(key: &str, value: impl Into<String>) -> KeyValue {
@@ -23,7 +29,12 @@ pub(super) fn int(key: &str, value: i64) -> KeyValue {
 }
 
 pub(super) fn texts(key: &str, values: &[&str]) -> KeyValue {
-    let values = values.iter().map(|value| AnyValue { value: Some(Value::StringValue((*value).to_owned())) }).collect();
+    let values = values
+        .iter()
+        .map(|value| AnyValue {
+            value: Some(Value::StringValue((*value).to_owned())),
+        })
+        .collect();
     pair(key, Value::ArrayValue(ArrayValue { values }))
 }
 
@@ -33,26 +44,54 @@ pub(super) fn map(key: &str, values: Vec<KeyValue>) -> KeyValue {
 
 /// Returns an attribute without a value. Missing times of Kubernetes objects are sent this way.
 pub(super) fn empty(key: &str) -> KeyValue {
-    KeyValue { key: key.to_owned(), value: Some(AnyValue { value: None }), ..KeyValue::default() }
+    KeyValue {
+        key: key.to_owned(),
+        value: Some(AnyValue { value: None }),
+        ..KeyValue::default()
+    }
 }
 
 pub(super) fn resource(attributes: Vec<KeyValue>) -> Option<Resource> {
-    Some(Resource { attributes, ..Resource::default() })
+    Some(Resource {
+        attributes,
+        ..Resource::default()
+    })
 }
 
 pub(super) fn scope(name: &str, version: &str) -> Option<InstrumentationScope> {
-    Some(InstrumentationScope { name: name.to_owned(), version: version.to_owned(), ..InstrumentationScope::default() })
+    Some(InstrumentationScope {
+        name: name.to_owned(),
+        version: version.to_owned(),
+        ..InstrumentationScope::default()
+    })
 }
 
-pub(super) fn resource_metrics(attributes: Vec<KeyValue>, scopes: Vec<(&str, &str, Vec<otlp::Metric>)>) -> otlp::ResourceMetrics {
-    let scopes = scopes.into_iter().filter(|(.., metrics)| !metrics.is_empty());
-    let scope_metrics =
-        scopes.map(|(name, version, metrics)| otlp::ScopeMetrics { scope: scope(name, version), metrics, ..otlp::ScopeMetrics::default() });
-    otlp::ResourceMetrics { resource: resource(attributes), scope_metrics: scope_metrics.collect(), ..otlp::ResourceMetrics::default() }
+pub(super) fn resource_metrics(
+    attributes: Vec<KeyValue>,
+    scopes: Vec<(&str, &str, Vec<otlp::Metric>)>,
+) -> otlp::ResourceMetrics {
+    let scopes = scopes
+        .into_iter()
+        .filter(|(.., metrics)| !metrics.is_empty());
+    let scope_metrics = scopes.map(|(name, version, metrics)| otlp::ScopeMetrics {
+        scope: scope(name, version),
+        metrics,
+        ..otlp::ScopeMetrics::default()
+    });
+    otlp::ResourceMetrics {
+        resource: resource(attributes),
+        scope_metrics: scope_metrics.collect(),
+        ..otlp::ResourceMetrics::default()
+    }
 }
 
 fn metric(name: &str, unit: &str, data: otlp::metric::Data) -> otlp::Metric {
-    otlp::Metric { name: name.to_owned(), unit: unit.to_owned(), data: Some(data), ..otlp::Metric::default() }
+    otlp::Metric {
+        name: name.to_owned(),
+        unit: unit.to_owned(),
+        data: Some(data),
+        ..otlp::Metric::default()
+    }
 }
 
 /// Start and end of a measurement.
@@ -74,11 +113,17 @@ impl Span {
     }
 
     pub fn ints(self, values: Vec<(Vec<KeyValue>, i64)>) -> Vec<otlp::NumberDataPoint> {
-        values.into_iter().map(|(attributes, value)| self.point(attributes, Number::AsInt(value))).collect()
+        values
+            .into_iter()
+            .map(|(attributes, value)| self.point(attributes, Number::AsInt(value)))
+            .collect()
     }
 
     pub fn doubles(self, values: Vec<(Vec<KeyValue>, f64)>) -> Vec<otlp::NumberDataPoint> {
-        values.into_iter().map(|(attributes, value)| self.point(attributes, Number::AsDouble(value))).collect()
+        values
+            .into_iter()
+            .map(|(attributes, value)| self.point(attributes, Number::AsDouble(value)))
+            .collect()
     }
 
     pub fn int(self, name: &str, unit: &str, value: f64) -> otlp::Metric {
@@ -90,19 +135,53 @@ impl Span {
     }
 }
 
-pub(super) fn gauge(name: &str, unit: &str, data_points: Vec<otlp::NumberDataPoint>) -> otlp::Metric {
-    metric(name, unit, otlp::metric::Data::Gauge(otlp::Gauge { data_points }))
+pub(super) fn gauge(
+    name: &str,
+    unit: &str,
+    data_points: Vec<otlp::NumberDataPoint>,
+) -> otlp::Metric {
+    metric(
+        name,
+        unit,
+        otlp::metric::Data::Gauge(otlp::Gauge { data_points }),
+    )
 }
 
 /// Returns a cumulative sum. A monotonic sum is a counter.
-pub(super) fn sum(name: &str, unit: &str, is_monotonic: bool, data_points: Vec<otlp::NumberDataPoint>) -> otlp::Metric {
+pub(super) fn sum(
+    name: &str,
+    unit: &str,
+    is_monotonic: bool,
+    data_points: Vec<otlp::NumberDataPoint>,
+) -> otlp::Metric {
     let aggregation_temporality = otlp::AggregationTemporality::Cumulative as i32;
-    metric(name, unit, otlp::metric::Data::Sum(otlp::Sum { data_points, aggregation_temporality, is_monotonic }))
+    metric(
+        name,
+        unit,
+        otlp::metric::Data::Sum(otlp::Sum {
+            data_points,
+            aggregation_temporality,
+            is_monotonic,
+        }),
+    )
 }
 
-/// Returns a histogram, or `None` if there are no data points. SDKs send a histogram only after its first value.
-pub(super) fn histogram(name: &str, unit: &str, data_points: Vec<otlp::HistogramDataPoint>) -> Option<otlp::Metric> {
+/// Returns a histogram, or `None` if there are no data points. SDKs send a histogram only after its
+/// first value.
+pub(super) fn histogram(
+    name: &str,
+    unit: &str,
+    data_points: Vec<otlp::HistogramDataPoint>,
+) -> Option<otlp::Metric> {
     let aggregation_temporality = otlp::AggregationTemporality::Cumulative as i32;
-    (!data_points.is_empty())
-        .then(|| metric(name, unit, otlp::metric::Data::Histogram(otlp::Histogram { data_points, aggregation_temporality })))
+    (!data_points.is_empty()).then(|| {
+        metric(
+            name,
+            unit,
+            otlp::metric::Data::Histogram(otlp::Histogram {
+                data_points,
+                aggregation_temporality,
+            }),
+        )
+    })
 }

@@ -17,8 +17,11 @@ pub(super) const PYTHON_VERSION: &str = "0.66b1";
 pub(super) const NODE_HTTP_VERSION: &str = "0.223.2";
 /// The port of every program.
 pub(super) const PORT: i64 = 8080;
-/// Default histogram buckets of the Python SDK. It uses them for all durations, whatever their unit.
-const PYTHON_BOUNDS: [f64; 15] = [0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1e3, 2.5e3, 5e3, 7.5e3, 1e4];
+/// Default histogram buckets of the Python SDK. It uses them for all durations, whatever their
+/// unit.
+const PYTHON_BOUNDS: [f64; 15] = [
+    0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1e3, 2.5e3, 5e3, 7.5e3, 1e4,
+];
 
 impl Program {
     /// Returns true if the program's SDK counts HTTP requests.
@@ -36,7 +39,12 @@ pub(super) fn host(service: &ServiceState) -> String {
     format!("{}.{}", service.spec.name, service.spec.namespace)
 }
 
-fn point(of: &Histogram, span: Span, scale: f64, attributes: Vec<KeyValue>) -> otlp::HistogramDataPoint {
+fn point(
+    of: &Histogram,
+    span: Span,
+    scale: f64,
+    attributes: Vec<KeyValue>,
+) -> otlp::HistogramDataPoint {
     let first = of.counts.iter().position(|count| *count > 0).unwrap_or(0);
     let last = of.counts.iter().rposition(|count| *count > 0).unwrap_or(0);
     otlp::HistogramDataPoint {
@@ -47,22 +55,40 @@ fn point(of: &Histogram, span: Span, scale: f64, attributes: Vec<KeyValue>) -> o
         sum: Some(of.sum_s * scale),
         bucket_counts: of.counts.to_vec(),
         explicit_bounds: BOUNDS_S.to_vec(),
-        min: Some(if first == 0 { 0.001 } else { BOUNDS_S[first - 1] } * scale),
+        min: Some(
+            if first == 0 {
+                0.001
+            } else {
+                BOUNDS_S[first - 1]
+            } * scale,
+        ),
         max: Some(BOUNDS_S[last.min(BOUNDS_S.len() - 1)] * scale),
         ..otlp::HistogramDataPoint::default()
     }
 }
 
-/// Returns a data point in milliseconds. Python's histograms have an additional bucket for values up to 0.
+/// Returns a data point in milliseconds. Python's histograms have an additional bucket for values
+/// up to 0.
 fn point_ms(of: &Histogram, span: Span, attributes: Vec<KeyValue>) -> otlp::HistogramDataPoint {
     let bucket_counts = std::iter::once(0).chain(of.counts).collect();
-    otlp::HistogramDataPoint { bucket_counts, explicit_bounds: PYTHON_BOUNDS.to_vec(), ..point(of, span, 1000.0, attributes) }
+    otlp::HistogramDataPoint {
+        bucket_counts,
+        explicit_bounds: PYTHON_BOUNDS.to_vec(),
+        ..point(of, span, 1000.0, attributes)
+    }
 }
 
 impl Sender<'_> {
-    pub(super) fn programs(&self, intervals: &Intervals, second: i64, sent: &mut Vec<otlp::ResourceMetrics>) {
+    pub(super) fn programs(
+        &self,
+        intervals: &Intervals,
+        second: i64,
+        sent: &mut Vec<otlp::ResourceMetrics>,
+    ) {
         for pod in self.pods {
-            let Some((at, place)) = pod.place else { continue };
+            let Some((at, place)) = pod.place else {
+                continue;
+            };
             let service = &self.cluster.services[at];
             let choice = hash_text(service.spec.name) % intervals.programs.len() as u64;
             let interval_s = intervals.programs[choice as usize];
@@ -70,19 +96,30 @@ impl Sender<'_> {
                 continue;
             }
             let process = &service.pods[place];
-            let span = Span { from: process.serving_since, at: self.cluster.now };
+            let span = Span {
+                from: process.serving_since,
+                at: self.cluster.now,
+            };
             let scopes = match service.spec.program {
                 Program::Flask => self.flask(service, process, span),
                 Program::Express => self.express(service, process, span),
                 Program::Celery => celery(service, process, span),
                 Program::Grpc | Program::Postgres | Program::Silent => continue,
             };
-            sent.push(resource_metrics(self.program_resource(service, pod, process), scopes));
+            sent.push(resource_metrics(
+                self.program_resource(service, pod, process),
+                scopes,
+            ));
         }
     }
 
     /// Returns the resource attributes from the SDK and the Collector.
-    pub(super) fn program_resource(&self, service: &ServiceState, pod: &MeasuredPod<'_>, process: &Pod) -> Vec<KeyValue> {
+    pub(super) fn program_resource(
+        &self,
+        service: &ServiceState,
+        pod: &MeasuredPod<'_>,
+        process: &Pod,
+    ) -> Vec<KeyValue> {
         let name = service.spec.program_name;
         let instance = uuid(&format!("{}/{}", process.uid, process.restarts));
         let mut attributes = if service.spec.program.is_python() {
@@ -124,12 +161,23 @@ impl Sender<'_> {
     }
 
     /// Returns the calls that the SDK counts, which are those over HTTP.
-    fn calls<'a>(&'a self, process: &'a Pod) -> impl Iterator<Item = (&'a ServiceState, u16, &'a Histogram)> {
-        let calls = process.client.iter().map(|((callee, code), calls)| (&self.cluster.services[*callee], *code, calls));
+    fn calls<'a>(
+        &'a self,
+        process: &'a Pod,
+    ) -> impl Iterator<Item = (&'a ServiceState, u16, &'a Histogram)> {
+        let calls = process
+            .client
+            .iter()
+            .map(|((callee, code), calls)| (&self.cluster.services[*callee], *code, calls));
         calls.filter(|(callee, _, calls)| calls.count() > 0 && callee.spec.program.uses_http())
     }
 
-    fn flask(&self, service: &ServiceState, process: &Pod, span: Span) -> Vec<(&'static str, &'static str, Vec<otlp::Metric>)> {
+    fn flask(
+        &self,
+        service: &ServiceState,
+        process: &Pod,
+        span: Span,
+    ) -> Vec<(&'static str, &'static str, Vec<otlp::Metric>)> {
         let address = format!("{}:{PORT}", host(service));
         let of_request = || {
             vec![
@@ -140,16 +188,20 @@ impl Sender<'_> {
                 text("http.flavor", "1.1"),
             ]
         };
-        let served = process.server.iter().filter(|(_, served)| served.count() > 0).map(|(code, served)| {
-            let mut attributes = of_request();
-            attributes.extend([
-                text("net.host.name", address.clone()),
-                int("net.host.port", PORT),
-                int("http.status_code", i64::from(*code)),
-                text("http.target", format!("/{}/<id>", service.spec.name)),
-            ]);
-            point_ms(served, span, attributes)
-        });
+        let served = process
+            .server
+            .iter()
+            .filter(|(_, served)| served.count() > 0)
+            .map(|(code, served)| {
+                let mut attributes = of_request();
+                attributes.extend([
+                    text("net.host.name", address.clone()),
+                    int("net.host.port", PORT),
+                    int("http.status_code", i64::from(*code)),
+                    text("http.target", format!("/{}/<id>", service.spec.name)),
+                ]);
+                point_ms(served, span, attributes)
+            });
         let called = self.calls(process).map(|(callee, code, calls)| {
             let host = host(callee);
             let mut attributes = vec![
@@ -160,50 +212,96 @@ impl Sender<'_> {
                 int("net.peer.port", PORT),
             ];
             if code != NO_ANSWER {
-                attributes.extend([int("http.status_code", i64::from(code)), text("http.flavor", "1.1")]);
+                attributes.extend([
+                    int("http.status_code", i64::from(code)),
+                    text("http.flavor", "1.1"),
+                ]);
             }
             point_ms(calls, span, attributes)
         });
-        let in_flight = (service.traffic.rate * service.traffic.latency_s / service.ready_pods().max(1) as f64).round() as i64;
-        let mut of_server = vec![sum("http.server.active_requests", "requests", false, span.ints(vec![(of_request(), in_flight)]))];
+        let in_flight = (service.traffic.rate * service.traffic.latency_s
+            / service.ready_pods().max(1) as f64)
+            .round() as i64;
+        let mut of_server = vec![sum(
+            "http.server.active_requests",
+            "requests",
+            false,
+            span.ints(vec![(of_request(), in_flight)]),
+        )];
         of_server.extend(histogram("http.server.duration", "ms", served.collect()));
         vec![
-            ("opentelemetry.instrumentation.flask", PYTHON_VERSION, of_server),
+            (
+                "opentelemetry.instrumentation.flask",
+                PYTHON_VERSION,
+                of_server,
+            ),
             (
                 "opentelemetry.instrumentation.requests",
                 PYTHON_VERSION,
-                histogram("http.client.duration", "ms", called.collect()).into_iter().collect(),
+                histogram("http.client.duration", "ms", called.collect())
+                    .into_iter()
+                    .collect(),
             ),
         ]
     }
 
-    fn express(&self, service: &ServiceState, process: &Pod, span: Span) -> Vec<(&'static str, &'static str, Vec<otlp::Metric>)> {
-        let served = process.server.iter().filter(|(_, served)| served.count() > 0).map(|(code, served)| {
+    fn express(
+        &self,
+        service: &ServiceState,
+        process: &Pod,
+        span: Span,
+    ) -> Vec<(&'static str, &'static str, Vec<otlp::Metric>)> {
+        let served = process
+            .server
+            .iter()
+            .filter(|(_, served)| served.count() > 0)
+            .map(|(code, served)| {
+                let mut attributes = vec![
+                    text("http.request.method", "GET"),
+                    text("url.scheme", "http"),
+                    text("network.protocol.version", "1.1"),
+                    text("http.route", format!("/{}/:id", service.spec.name)),
+                    int("http.response.status_code", i64::from(*code)),
+                ];
+                attributes.extend((*code >= 500).then(|| text("error.type", code.to_string())));
+                point(served, span, 1.0, attributes)
+            });
+        let called = self.calls(process).map(|(callee, code, calls)| {
             let mut attributes = vec![
                 text("http.request.method", "GET"),
-                text("url.scheme", "http"),
-                text("network.protocol.version", "1.1"),
-                text("http.route", format!("/{}/:id", service.spec.name)),
-                int("http.response.status_code", i64::from(*code)),
+                text("server.address", host(callee)),
+                int("server.port", PORT),
             ];
-            attributes.extend((*code >= 500).then(|| text("error.type", code.to_string())));
-            point(served, span, 1.0, attributes)
-        });
-        let called = self.calls(process).map(|(callee, code, calls)| {
-            let mut attributes = vec![text("http.request.method", "GET"), text("server.address", host(callee)), int("server.port", PORT)];
             if code == NO_ANSWER {
                 attributes.push(text("error.type", "Error"));
             } else {
-                attributes.extend([text("network.protocol.version", "1.1"), int("http.response.status_code", i64::from(code))]);
+                attributes.extend([
+                    text("network.protocol.version", "1.1"),
+                    int("http.response.status_code", i64::from(code)),
+                ]);
                 attributes.extend((code >= 500).then(|| text("error.type", code.to_string())));
             }
             point(calls, span, 1.0, attributes)
         });
-        let mut metrics: Vec<_> = histogram("http.server.request.duration", "s", served.collect()).into_iter().collect();
-        metrics.extend(histogram("http.client.request.duration", "s", called.chain([exports(span)]).collect()));
+        let mut metrics: Vec<_> = histogram("http.server.request.duration", "s", served.collect())
+            .into_iter()
+            .collect();
+        metrics.extend(histogram(
+            "http.client.request.duration",
+            "s",
+            called.chain([exports(span)]).collect(),
+        ));
         vec![
-            ("@opentelemetry/instrumentation-http", NODE_HTTP_VERSION, metrics),
-            ("@opentelemetry/instrumentation-runtime-node", "0.36.1", super::runtime::node(process, span)),
+            (
+                "@opentelemetry/instrumentation-http",
+                NODE_HTTP_VERSION,
+                metrics,
+            ),
+            (
+                "@opentelemetry/instrumentation-runtime-node",
+                "0.36.1",
+                super::runtime::node(process, span),
+            ),
         ]
     }
 }
@@ -222,7 +320,11 @@ fn exports(span: Span) -> otlp::HistogramDataPoint {
     point(&calls, span, 1.0, attributes)
 }
 
-fn celery(service: &ServiceState, process: &Pod, span: Span) -> Vec<(&'static str, &'static str, Vec<otlp::Metric>)> {
+fn celery(
+    service: &ServiceState,
+    process: &Pod,
+    span: Span,
+) -> Vec<(&'static str, &'static str, Vec<otlp::Metric>)> {
     let (mut count, mut sum_s) = (0, 0.0);
     for tasks in process.server.values() {
         count += tasks.count();
@@ -231,10 +333,14 @@ fn celery(service: &ServiceState, process: &Pod, span: Span) -> Vec<(&'static st
     if count == 0 {
         return Vec::new();
     }
-    // The Python SDK counts durations in seconds, but its default buckets are meant for milliseconds.
+    // The Python SDK counts durations in seconds, but its default buckets are meant for
+    // milliseconds.
     let mut bucket_counts = vec![0; PYTHON_BOUNDS.len() + 1];
     bucket_counts[1] = count;
-    let attributes = vec![text("task", format!("{}.work", service.spec.name)), text("worker", format!("celery@{}", process.name))];
+    let attributes = vec![
+        text("task", format!("{}.work", service.spec.name)),
+        text("worker", format!("celery@{}", process.name)),
+    ];
     let point = otlp::HistogramDataPoint {
         attributes,
         start_time_unix_nano: nanos(span.from),
@@ -247,6 +353,12 @@ fn celery(service: &ServiceState, process: &Pod, span: Span) -> Vec<(&'static st
         max: Some(2.0 * sum_s / count as f64),
         ..otlp::HistogramDataPoint::default()
     };
-    let metrics = histogram("flower.task.runtime.seconds", "seconds", vec![point]).into_iter().collect();
-    vec![("opentelemetry.instrumentation.celery", PYTHON_VERSION, metrics)]
+    let metrics = histogram("flower.task.runtime.seconds", "seconds", vec![point])
+        .into_iter()
+        .collect();
+    vec![(
+        "opentelemetry.instrumentation.celery",
+        PYTHON_VERSION,
+        metrics,
+    )]
 }

@@ -26,8 +26,15 @@ pub(super) fn node(process: &Pod, span: Span) -> Vec<otlp::Metric> {
     let of = |what: u64| jitter(&process.uid, span.at, what);
     let spaces = |value: fn(f64, f64) -> f64, change: f64| -> Vec<(Vec<KeyValue>, f64)> {
         let all = SPACES.iter().zip(10..).map(|((name, size, used), what)| {
-            let size = if *name == "old_space" { OLD_SPACE * process.memory_bytes } else { *size };
-            (vec![text("v8js.heap.space.name", *name)], (value(size, *used) * (1.0 + change * of(what))).round())
+            let size = if *name == "old_space" {
+                OLD_SPACE * process.memory_bytes
+            } else {
+                *size
+            };
+            (
+                vec![text("v8js.heap.space.name", *name)],
+                (value(size, *used) * (1.0 + change * of(what))).round(),
+            )
         });
         all.collect()
     };
@@ -35,7 +42,11 @@ pub(super) fn node(process: &Pod, span: Span) -> Vec<otlp::Metric> {
     let active_s = process.cpu_s.min(alive_s);
     let state = |name: &str| vec![text("nodejs.eventloop.state", name)];
     let delay = |name: &str, seconds: f64, what: u64| {
-        gauge(&format!("nodejs.eventloop.delay.{name}"), "s", span.doubles(vec![(Vec::new(), seconds * (1.0 + 0.05 * of(what)))]))
+        gauge(
+            &format!("nodejs.eventloop.delay.{name}"),
+            "s",
+            span.doubles(vec![(Vec::new(), seconds * (1.0 + 0.05 * of(what)))]),
+        )
     };
     let mut collections = Histogram::default();
     collections.observe(1.0 + alive_s / 15.0, 0.022);
@@ -51,10 +62,23 @@ pub(super) fn node(process: &Pod, span: Span) -> Vec<otlp::Metric> {
         max: Some(0.1),
         ..otlp::HistogramDataPoint::default()
     };
-    let resources = [("TCPServerWrap", 1.0), ("Timeout", 4.0)].map(|(name, count)| (vec![text("v8js.resource.type", name)], count));
+    let resources = [("TCPServerWrap", 1.0), ("Timeout", 4.0)]
+        .map(|(name, count)| (vec![text("v8js.resource.type", name)], count));
     let mut metrics = vec![
-        gauge("nodejs.eventloop.utilization", "1", span.doubles(vec![(Vec::new(), process.cpu.min(1.0))])),
-        sum("nodejs.eventloop.time", "s", true, span.doubles(vec![(state("active"), active_s), (state("idle"), alive_s - active_s)])),
+        gauge(
+            "nodejs.eventloop.utilization",
+            "1",
+            span.doubles(vec![(Vec::new(), process.cpu.min(1.0))]),
+        ),
+        sum(
+            "nodejs.eventloop.time",
+            "s",
+            true,
+            span.doubles(vec![
+                (state("active"), active_s),
+                (state("idle"), alive_s - active_s),
+            ]),
+        ),
         delay("min", 0.009, 1),
         delay("max", 0.06 + 0.03 * of(2).abs(), 3),
         delay("mean", 0.0104, 4),
@@ -65,11 +89,32 @@ pub(super) fn node(process: &Pod, span: Span) -> Vec<otlp::Metric> {
     ];
     metrics.extend(histogram("v8js.gc.duration", "s", vec![collected]));
     metrics.extend([
-        sum("v8js.memory.heap.space.size", "By", false, span.doubles(spaces(|size, _| size, 0.0))),
-        gauge("v8js.memory.heap.used", "By", span.doubles(spaces(|size, used| size * used, 0.04))),
-        gauge("v8js.memory.heap.space.available_size", "By", span.doubles(spaces(|size, used| size * (1.0 - used), 0.5))),
-        gauge("v8js.memory.heap.space.physical_size", "By", span.doubles(spaces(|size, _| size, 0.0))),
-        gauge("v8js.resource.active", "{resource}", span.doubles(resources.to_vec())),
+        sum(
+            "v8js.memory.heap.space.size",
+            "By",
+            false,
+            span.doubles(spaces(|size, _| size, 0.0)),
+        ),
+        gauge(
+            "v8js.memory.heap.used",
+            "By",
+            span.doubles(spaces(|size, used| size * used, 0.04)),
+        ),
+        gauge(
+            "v8js.memory.heap.space.available_size",
+            "By",
+            span.doubles(spaces(|size, used| size * (1.0 - used), 0.5)),
+        ),
+        gauge(
+            "v8js.memory.heap.space.physical_size",
+            "By",
+            span.doubles(spaces(|size, _| size, 0.0)),
+        ),
+        gauge(
+            "v8js.resource.active",
+            "{resource}",
+            span.doubles(resources.to_vec()),
+        ),
     ]);
     metrics
 }

@@ -29,35 +29,62 @@ impl Sender<'_> {
         let mut sent = Vec::new();
         for ((at, place), samples) in sampled {
             let service = &self.cluster.services[at];
-            let Some(process) = service.pods.get(place) else { continue };
-            let Some(pod) = self.pod(&process.name) else { continue };
+            let Some(process) = service.pods.get(place) else {
+                continue;
+            };
+            let Some(pod) = self.pod(&process.name) else {
+                continue;
+            };
             let mut scopes: BTreeMap<(&str, &str), Vec<otlp::Span>> = BTreeMap::new();
             for sample in samples {
-                let Some(span_fields) = self.span_fields(service, &sample, &process.name) else { continue };
+                let Some(span_fields) = self.span_fields(service, &sample, &process.name) else {
+                    continue;
+                };
                 if service.spec.program == Program::Express && sample.called.is_none() {
                     let scope = ("@opentelemetry/instrumentation-express", "0.71.1");
-                    scopes.entry(scope).or_default().push(handler(service, &sample));
+                    scopes
+                        .entry(scope)
+                        .or_default()
+                        .push(handler(service, &sample));
                 }
-                scopes.entry(span_fields.scope).or_default().push(span(sample, span_fields));
+                scopes
+                    .entry(span_fields.scope)
+                    .or_default()
+                    .push(span(sample, span_fields));
             }
             let scope_spans: Vec<_> = scopes
                 .into_iter()
-                .map(|((name, version), spans)| otlp::ScopeSpans { scope: scope(name, version), spans, ..otlp::ScopeSpans::default() })
+                .map(|((name, version), spans)| otlp::ScopeSpans {
+                    scope: scope(name, version),
+                    spans,
+                    ..otlp::ScopeSpans::default()
+                })
                 .collect();
             if !scope_spans.is_empty() {
                 let resource = resource(self.program_resource(service, pod, process));
-                sent.push(otlp::ResourceSpans { resource, scope_spans, ..otlp::ResourceSpans::default() });
+                sent.push(otlp::ResourceSpans {
+                    resource,
+                    scope_spans,
+                    ..otlp::ResourceSpans::default()
+                });
             }
         }
         sent
     }
 
     /// Returns the instrumentation's fields, or `None` if no span is created.
-    fn span_fields(&self, service: &ServiceState, sample: &Sample, pod: &str) -> Option<SpanFields> {
+    fn span_fields(
+        &self,
+        service: &ServiceState,
+        sample: &Sample,
+        pod: &str,
+    ) -> Option<SpanFields> {
         let program = service.spec.program;
         match sample.called {
             None => server_fields(service, sample, pod),
-            Some((callee, answered)) if matches!(program, Program::Flask | Program::Express | Program::Grpc) => {
+            Some((callee, answered))
+                if matches!(program, Program::Flask | Program::Express | Program::Grpc) =>
+            {
                 client_fields(program, &self.cluster.services[callee], sample, answered)
             }
             Some(_) => None,
@@ -66,7 +93,11 @@ impl Sender<'_> {
 }
 
 fn span(sample: Sample, span_fields: SpanFields) -> otlp::Span {
-    let end_ns = if span_fields.kind == SpanKind::Producer { sample.start_ns + QUEUED_NS } else { sample.end_ns };
+    let end_ns = if span_fields.kind == SpanKind::Producer {
+        sample.start_ns + QUEUED_NS
+    } else {
+        sample.end_ns
+    };
     let code = if sample.failed && span_fields.kind != SpanKind::Producer {
         otlp::status::StatusCode::Error
     } else {
@@ -81,7 +112,10 @@ fn span(sample: Sample, span_fields: SpanFields) -> otlp::Span {
         start_time_unix_nano: sample.start_ns,
         end_time_unix_nano: end_ns,
         attributes: span_fields.attributes,
-        status: Some(otlp::Status { code: code as i32, ..otlp::Status::default() }),
+        status: Some(otlp::Status {
+            code: code as i32,
+            ..otlp::Status::default()
+        }),
         flags: 256,
         ..otlp::Span::default()
     }
@@ -96,7 +130,11 @@ fn handler(service: &ServiceState, sample: &Sample) -> otlp::Span {
         scope: ("", ""),
         name: "request handler".to_owned(),
         kind: SpanKind::Internal,
-        attributes: vec![text("http.route", route.clone()), text("express.name", route), text("express.type", "request_handler")],
+        attributes: vec![
+            text("http.route", route.clone()),
+            text("express.name", route),
+            text("express.type", "request_handler"),
+        ],
     };
     let of_handler = Sample {
         trace_id: sample.trace_id.clone(),
@@ -159,10 +197,16 @@ fn server_fields(service: &ServiceState, sample: &Sample, pod: &str) -> Option<S
             kind: SpanKind::Server,
             attributes: vec![
                 text("rpc.system", "grpc"),
-                int("rpc.grpc.status_code", if sample.failed { GRPC_INTERNAL } else { 0 }),
+                int(
+                    "rpc.grpc.status_code",
+                    if sample.failed { GRPC_INTERNAL } else { 0 },
+                ),
                 text("rpc.method", "Get"),
                 text("rpc.service", rpc_service(service)),
-                text("rpc.user_agent", "grpc-python/1.86.1 grpc-c/59.0.0 (linux; chttp2)"),
+                text(
+                    "rpc.user_agent",
+                    "grpc-python/1.86.1 grpc-c/59.0.0 (linux; chttp2)",
+                ),
                 text("net.peer.ip", "10.0.0.1"),
                 text("net.peer.port", caller_port.to_string()),
                 text("net.peer.name", "10.0.0.1"),
@@ -177,10 +221,17 @@ fn server_fields(service: &ServiceState, sample: &Sample, pod: &str) -> Option<S
                 kind: SpanKind::Consumer,
                 attributes: vec![
                     text("celery.action", "run"),
-                    text("celery.state", if sample.failed { "FAILURE" } else { "SUCCESS" }),
+                    text(
+                        "celery.state",
+                        if sample.failed { "FAILURE" } else { "SUCCESS" },
+                    ),
                     text("messaging.conversation_id", message.clone()),
                     text("messaging.destination", "celery"),
-                    text("celery.delivery_info", "{'exchange': '', 'routing_key': 'celery', 'priority': 0, 'redelivered': False}"),
+                    text(
+                        "celery.delivery_info",
+                        "{'exchange': '', 'routing_key': 'celery', 'priority': 0, 'redelivered': \
+                         False}",
+                    ),
                     text("messaging.message.id", message.clone()),
                     text("celery.reply_to", message),
                     text("celery.hostname", format!("gen1@{pod}")),
@@ -197,7 +248,12 @@ fn rpc_service(service: &ServiceState) -> String {
     format!("{}.Service", service.spec.name.replace('-', "_"))
 }
 
-fn client_fields(caller: Program, callee: &ServiceState, sample: &Sample, answered: bool) -> Option<SpanFields> {
+fn client_fields(
+    caller: Program,
+    callee: &ServiceState,
+    sample: &Sample,
+    answered: bool,
+) -> Option<SpanFields> {
     let (name, host) = (callee.spec.name, host(callee));
     let url = || format!("http://{host}:{PORT}/{name}/4711");
     let is_node = caller == Program::Express;
@@ -206,8 +262,22 @@ fn client_fields(caller: Program, callee: &ServiceState, sample: &Sample, answer
     } else {
         ("opentelemetry.instrumentation.requests", PYTHON_VERSION)
     };
-    let code = int(if is_node { "http.response.status_code" } else { "http.status_code" }, if sample.failed { 500 } else { 200 });
-    let span_fields = |scope, name: String, kind, attributes| Some(SpanFields { scope, name, kind, attributes });
+    let code = int(
+        if is_node {
+            "http.response.status_code"
+        } else {
+            "http.status_code"
+        },
+        if sample.failed { 500 } else { 200 },
+    );
+    let span_fields = |scope, name: String, kind, attributes| {
+        Some(SpanFields {
+            scope,
+            name,
+            kind,
+            attributes,
+        })
+    };
     match callee.spec.program {
         Program::Flask | Program::Express | Program::Silent if is_node => {
             let mut attributes = vec![
@@ -227,8 +297,11 @@ fn client_fields(caller: Program, callee: &ServiceState, sample: &Sample, answer
             span_fields(http, "GET".to_owned(), SpanKind::Client, attributes)
         }
         Program::Flask | Program::Express | Program::Silent => {
-            let mut attributes =
-                vec![text("http.method", "GET"), text("http.url", url()), text("user_agent.original", "python-requests/2.34.2")];
+            let mut attributes = vec![
+                text("http.method", "GET"),
+                text("http.url", url()),
+                text("user_agent.original", "python-requests/2.34.2"),
+            ];
             attributes.extend(answered.then_some(code));
             span_fields(http, "GET".to_owned(), SpanKind::Client, attributes)
         }
@@ -237,12 +310,20 @@ fn client_fields(caller: Program, callee: &ServiceState, sample: &Sample, answer
                 text("rpc.system", "grpc"),
                 text("rpc.method", "Get"),
                 text("rpc.service", rpc_service(callee)),
-                int("rpc.grpc.status_code", if sample.failed { GRPC_INTERNAL } else { 0 }),
+                int(
+                    "rpc.grpc.status_code",
+                    if sample.failed { GRPC_INTERNAL } else { 0 },
+                ),
             ];
             if is_node {
                 attributes.extend([text("server.address", host), int("server.port", PORT)]);
                 let name = format!("grpc.{}/Get", rpc_service(callee));
-                return span_fields(("@opentelemetry/instrumentation-grpc", NODE_HTTP_VERSION), name, SpanKind::Client, attributes);
+                return span_fields(
+                    ("@opentelemetry/instrumentation-grpc", NODE_HTTP_VERSION),
+                    name,
+                    SpanKind::Client,
+                    attributes,
+                );
             }
             span_fields(
                 ("opentelemetry.instrumentation.grpc", PYTHON_VERSION),
@@ -254,13 +335,21 @@ fn client_fields(caller: Program, callee: &ServiceState, sample: &Sample, answer
         Program::Celery => {
             let attributes = vec![
                 text("celery.action", "apply_async"),
-                text("messaging.message.id", super::k8sattributes::uuid(&format!("{:?}", sample.span_id))),
+                text(
+                    "messaging.message.id",
+                    super::k8sattributes::uuid(&format!("{:?}", sample.span_id)),
+                ),
                 text("celery.task_name", format!("{name}.work")),
                 text("messaging.destination_kind", "queue"),
                 text("messaging.destination", "celery"),
             ];
             let scope = ("opentelemetry.instrumentation.celery", PYTHON_VERSION);
-            span_fields(scope, format!("apply_async/{name}.work"), SpanKind::Producer, attributes)
+            span_fields(
+                scope,
+                format!("apply_async/{name}.work"),
+                SpanKind::Producer,
+                attributes,
+            )
         }
         // A refused connection to a database creates no span.
         Program::Postgres if !answered => None,
@@ -273,7 +362,12 @@ fn client_fields(caller: Program, callee: &ServiceState, sample: &Sample, answer
                 text("net.peer.name", host),
                 int("net.peer.port", 5432),
             ];
-            span_fields(("opentelemetry.instrumentation.psycopg", PYTHON_VERSION), "select".to_owned(), SpanKind::Client, attributes)
+            span_fields(
+                ("opentelemetry.instrumentation.psycopg", PYTHON_VERSION),
+                "select".to_owned(),
+                SpanKind::Client,
+                attributes,
+            )
         }
     }
 }

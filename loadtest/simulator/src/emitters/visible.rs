@@ -1,5 +1,5 @@
-//! Lists the faults that are visible in an emitter's telemetry. The list is based on what the emitters report, not on what Picket
-//! detects.
+//! Lists the faults that are visible in an emitter's telemetry. The list is based on what the
+//! emitters report, not on what Picket detects.
 
 use super::Emitter;
 use crate::faults::FaultKind;
@@ -9,7 +9,8 @@ use crate::faults::FaultKind;
 enum Visibility {
     /// The state of its pods in the cluster's API, and the metrics of containers.
     Pods,
-    /// The free space of a volume, which only the kubelet's own metrics contain. A full volume also makes requests fail.
+    /// The free space of a volume, which only the kubelet's own metrics contain. A full volume also
+    /// makes requests fail.
     Volumes,
     /// Only requests: their duration, failures or number, and log lines about them.
     Requests,
@@ -20,7 +21,8 @@ enum Visibility {
 const fn visibility(kind: FaultKind) -> Visibility {
     use FaultKind as F;
     match kind {
-        // The containers are killed or exit, and are restarted. A memory leak ends with an OOM kill.
+        // The containers are killed or exit, and are restarted. A memory leak ends with an OOM
+        // kill.
         F::OomKill | F::MemoryLeak | F::CrashLoop => Visibility::Pods,
         F::DiskFilling => Visibility::Volumes,
         F::LatencySpike
@@ -40,12 +42,15 @@ const fn visibility(kind: FaultKind) -> Visibility {
         | F::ProtectedFault
         | F::Flapping => Visibility::Requests,
         // These faults need `tlscheck`, Falco, or several days of metrics.
-        F::CertificateExpiring | F::SuspiciousWorkload | F::OverRequested | F::IdleService => Visibility::Nothing,
+        F::CertificateExpiring | F::SuspiciousWorkload | F::OverRequested | F::IdleService => {
+            Visibility::Nothing
+        }
     }
 }
 
 impl Emitter {
-    /// Returns true if this kind of fault is visible in the emitter's telemetry or in the cluster's API.
+    /// Returns true if this kind of fault is visible in the emitter's telemetry or in the cluster's
+    /// API.
     #[must_use]
     pub const fn shows(self, kind: FaultKind) -> bool {
         match visibility(kind) {

@@ -18,7 +18,8 @@ fn stuck(effect: &mut PodEffect, strength: f64) {
     effect.pool_exhausted = true;
 }
 
-/// Returns a fixed factor from 0.8 to 1.2 for the pod, so that pods do not all fail at the same time.
+/// Returns a fixed factor from 0.8 to 1.2 for the pod, so that pods do not all fail at the same
+/// time.
 fn pod_speed_factor(pod: &Pod) -> f64 {
     0.8 + 0.4 * (hash_text(&pod.name) % 1000) as f64 / 1000.0
 }
@@ -26,9 +27,11 @@ fn pod_speed_factor(pod: &Pod) -> f64 {
 impl SimCluster {
     /// Returns true if an active fault makes this image crash at startup.
     pub(crate) fn image_does_not_start(&self, image: &str) -> bool {
-        self.faults
-            .iter()
-            .any(|f| f.state == super::lifecycle::FaultState::Active && f.plan.kind == FaultKind::CrashLoop && f.bad_image == image)
+        self.faults.iter().any(|f| {
+            f.state == super::lifecycle::FaultState::Active
+                && f.plan.kind == FaultKind::CrashLoop
+                && f.bad_image == image
+        })
     }
 
     pub(super) fn apply_effect(&mut self, index: usize) {
@@ -48,18 +51,33 @@ impl SimCluster {
                 self.add_load(fault.at, (fault.load_factor - 1.0) * ramp);
             }
             FaultKind::LoadEbb => {
-                let hump = if seconds < 20.0 { seconds / 20.0 } else { (1.0 - (seconds - 28.0).max(0.0) / 50.0).max(0.0) };
+                let hump = if seconds < 20.0 {
+                    seconds / 20.0
+                } else {
+                    (1.0 - (seconds - 28.0).max(0.0) / 50.0).max(0.0)
+                };
                 self.add_load(fault.at, (fault.load_factor - 1.0) * hump);
             }
             FaultKind::PacketLoss => {
-                if let Some(callee) = self.services[fault.at].spec.calls.first().and_then(|call| self.index_of(call.to)) {
-                    self.services[fault.at].effect.calls.insert(callee, (0.28 * strength, 0.22 * strength));
+                if let Some(callee) = self.services[fault.at]
+                    .spec
+                    .calls
+                    .first()
+                    .and_then(|call| self.index_of(call.to))
+                {
+                    self.services[fault.at]
+                        .effect
+                        .calls
+                        .insert(callee, (0.28 * strength, 0.22 * strength));
                 }
             }
             FaultKind::DnsFailure => {
                 for call in self.services[fault.at].spec.calls.clone() {
                     if let Some(callee) = self.index_of(call.to) {
-                        self.services[fault.at].effect.calls.insert(callee, (0.45 * strength, 0.5 * strength));
+                        self.services[fault.at]
+                            .effect
+                            .calls
+                            .insert(callee, (0.45 * strength, 0.5 * strength));
                     }
                 }
             }
@@ -79,8 +97,16 @@ impl SimCluster {
         let worse = self.made_worse(&fault);
         let now = self.now;
         for pod in &mut self.services[fault.at].pods {
-            let warmth = now.since_ms(pod.serving_since) as f64 / (self.parameters.warm_after_s * 1000) as f64;
-            pod_effect(&fault, pod, seconds, worse, cache_misses(warmth, pace), pace);
+            let warmth = now.since_ms(pod.serving_since) as f64
+                / (self.parameters.warm_after_s * 1000) as f64;
+            pod_effect(
+                &fault,
+                pod,
+                seconds,
+                worse,
+                cache_misses(warmth, pace),
+                pace,
+            );
         }
     }
 
@@ -92,7 +118,9 @@ impl SimCluster {
 
     fn fill_volume(&mut self, fault: &ActiveFault) {
         let service = &mut self.services[fault.at];
-        let Some(volume) = service.volume.as_mut() else { return };
+        let Some(volume) = service.volume.as_mut() else {
+            return;
+        };
         let step = 0.45 * fault.volume_bytes / DISK_FULL_AFTER_S * fault.plan.strength;
         volume.used_bytes = (volume.used_bytes + step).min(volume.capacity_bytes);
         let full = volume.used_bytes / volume.capacity_bytes;
@@ -106,8 +134,9 @@ impl SimCluster {
     }
 }
 
-/// Returns the share of requests that miss the caches of a new pod. `warmth` is the share of the warm-up that is over. Caches fill quickly at
-/// first, so misses decrease exponentially. In the demo, the warm-up takes only a few reports, and the misses last until its end.
+/// Returns the share of requests that miss the caches of a new pod. `warmth` is the share of the
+/// warm-up that is over. Caches fill quickly at first, so misses decrease exponentially. In the
+/// demo, the warm-up takes only a few reports, and the misses last until its end.
 fn cache_misses(warmth: f64, slower: f64) -> f64 {
     match warmth {
         1.0.. => 0.0,
@@ -116,7 +145,14 @@ fn cache_misses(warmth: f64, slower: f64) -> f64 {
     }
 }
 
-fn pod_effect(fault: &ActiveFault, pod: &mut Pod, seconds: f64, worse: bool, cache_misses: f64, slower: f64) {
+fn pod_effect(
+    fault: &ActiveFault,
+    pod: &mut Pod,
+    seconds: f64,
+    worse: bool,
+    cache_misses: f64,
+    slower: f64,
+) {
     let strength = fault.plan.strength;
     // New pods are affected too if the remedy is slow or failed the first time.
     let lingers = fault.satisfied_at.is_some() || fault.failed_once;
@@ -125,18 +161,26 @@ fn pod_effect(fault: &ActiveFault, pod: &mut Pod, seconds: f64, worse: bool, cac
     let effect = &mut pod.effect;
     match fault.plan.kind {
         FaultKind::OomKill => {
-            effect.memory_target_bytes =
-                Some(if lingers { fault.memory_demand_bytes.max(pod.memory_limit_bytes * 1.05) } else { fault.memory_demand_bytes });
+            effect.memory_target_bytes = Some(if lingers {
+                fault.memory_demand_bytes.max(pod.memory_limit_bytes * 1.05)
+            } else {
+                fault.memory_demand_bytes
+            });
             effect.memory_step_bytes = fault.memory_demand_bytes / 34.0 * pace / slower;
         }
         FaultKind::MemoryLeak if touched => {
             effect.memory_target_bytes = Some(pod.memory_limit_bytes * 1.1);
-            effect.memory_step_bytes = 0.33 * pod.memory_limit_bytes / LEAK_FULL_AFTER_S * pace / slower;
+            effect.memory_step_bytes =
+                0.33 * pod.memory_limit_bytes / LEAK_FULL_AFTER_S * pace / slower;
             // Garbage collection takes longer as the heap fills.
             effect.latency_factor *= 1.0 + (seconds / 40.0).min(1.2) * strength;
             effect.cpu_factor *= 1.0 + (seconds / 80.0).min(0.5);
         }
-        FaultKind::LatencySpike | FaultKind::SlowDependency | FaultKind::ProtectedFault if touched => stuck(effect, strength),
+        FaultKind::LatencySpike | FaultKind::SlowDependency | FaultKind::ProtectedFault
+            if touched =>
+        {
+            stuck(effect, strength)
+        }
         FaultKind::ErrorSurge | FaultKind::NoWayBack if pod.image == fault.bad_image => {
             effect.errors += 0.33 * strength;
             effect.latency_factor *= 1.25;
@@ -158,8 +202,14 @@ fn pod_effect(fault: &ActiveFault, pod: &mut Pod, seconds: f64, worse: bool, cac
             effect.errors += 0.5;
             effect.latency_factor *= 4.0;
         }
-        FaultKind::LoadSurge if fault.plan.luck == RemedyOutcome::Slow && fault.satisfied_at.is_some() => effect.latency_factor *= 2.5,
-        FaultKind::SelfHealingDeployment if pod.image == fault.bad_image => effect.errors += 0.3 * strength * cache_misses,
+        FaultKind::LoadSurge
+            if fault.plan.luck == RemedyOutcome::Slow && fault.satisfied_at.is_some() =>
+        {
+            effect.latency_factor *= 2.5
+        }
+        FaultKind::SelfHealingDeployment if pod.image == fault.bad_image => {
+            effect.errors += 0.3 * strength * cache_misses
+        }
         FaultKind::SuspiciousWorkload => effect.cpu_factor *= 1.35,
         FaultKind::ThirdPartyOutage => {
             effect.errors += 0.22 * strength;
@@ -178,7 +228,9 @@ const fn error_message(kind: FaultKind) -> Option<&'static str> {
         FaultKind::LatencySpike | FaultKind::SlowDependency | FaultKind::ProtectedFault => {
             Some("timed out waiting for a connection from the pool")
         }
-        FaultKind::ErrorSurge | FaultKind::NoWayBack | FaultKind::BadDeployment => Some("unhandled exception in request handler"),
+        FaultKind::ErrorSurge | FaultKind::NoWayBack | FaultKind::BadDeployment => {
+            Some("unhandled exception in request handler")
+        }
         FaultKind::SelfHealingDeployment => Some("cache miss, origin overloaded"),
         FaultKind::PacketLoss => Some("connection reset by peer"),
         FaultKind::DnsFailure => Some("lookup failed: temporary failure in name resolution"),

@@ -86,7 +86,9 @@ impl SimCluster {
 
     /// Adds a fault. Returns false if its service does not exist.
     pub fn add_fault(&mut self, plan: FaultPlan) -> bool {
-        let Some(at) = self.index_of(&plan.service) else { return false };
+        let Some(at) = self.index_of(&plan.service) else {
+            return false;
+        };
         let onset = self.started_at.plus_ms((plan.onset_s * 1000.0) as i64);
         let truth = self.truth_of(&plan, at, onset);
         let natural = onset.plus_ms((plan.natural_s * 1000.0) as i64);
@@ -125,15 +127,26 @@ impl SimCluster {
 
     pub(crate) fn id_of(&self, at: usize) -> ServiceId {
         let spec = &self.services[at].spec;
-        ServiceId::of_workload(self.name.clone(), spec.namespace, spec.controller.as_str(), spec.name)
+        ServiceId::of_workload(
+            self.name.clone(),
+            spec.namespace,
+            spec.controller.as_str(),
+            spec.name,
+        )
     }
 
     /// Adds all direct and indirect callers of these services.
     fn with_callers(&self, mut affected: Vec<usize>) -> Vec<usize> {
         // Callers come before their callees in the list, so one reverse pass is enough.
         for caller in (0..self.services.len()).rev() {
-            let calls = self.services[caller].spec.calls.iter().filter_map(|call| self.index_of(call.to));
-            if calls.into_iter().any(|callee| affected.contains(&callee)) && !affected.contains(&caller) {
+            let calls = self.services[caller]
+                .spec
+                .calls
+                .iter()
+                .filter_map(|call| self.index_of(call.to));
+            if calls.into_iter().any(|callee| affected.contains(&callee))
+                && !affected.contains(&caller)
+            {
                 affected.push(caller);
             }
         }
@@ -143,7 +156,13 @@ impl SimCluster {
     fn truth_of(&self, plan: &FaultPlan, at: usize, onset: Timestamp) -> TruthRecord {
         let mut right = vec![at];
         if matches!(plan.kind, FaultKind::PacketLoss | FaultKind::DnsFailure) {
-            right.extend(self.services[at].spec.calls.iter().filter_map(|call| self.index_of(call.to)));
+            right.extend(
+                self.services[at]
+                    .spec
+                    .calls
+                    .iter()
+                    .filter_map(|call| self.index_of(call.to)),
+            );
         }
         let affected = self.with_callers(right.clone());
         let causes = plan.kind.causes();
@@ -156,7 +175,12 @@ impl SimCluster {
             right_services: right.into_iter().map(|at| self.id_of(at)).collect(),
             affected: affected.into_iter().map(|at| self.id_of(at)).collect(),
             cause: causes.first().copied(),
-            also_right: causes.iter().skip(1).chain(plan.kind.diagnosis_only_causes()).copied().collect(),
+            also_right: causes
+                .iter()
+                .skip(1)
+                .chain(plan.kind.diagnosis_only_causes())
+                .copied()
+                .collect(),
             remedies: plan.kind.remedies().to_vec(),
             agent: plan.kind.agent(),
             is_trap: plan.kind.class() == FaultClass::Trap,
@@ -172,10 +196,15 @@ impl SimCluster {
     /// Returns the ground truth of every fault that has started.
     #[must_use]
     pub fn truths(&self) -> Vec<TruthRecord> {
-        self.faults.iter().filter(|f| f.state != FaultState::Waiting).map(|f| f.truth.clone()).collect()
+        self.faults
+            .iter()
+            .filter(|f| f.state != FaultState::Waiting)
+            .map(|f| f.truth.clone())
+            .collect()
     }
 
-    /// Returns the records that have changed since the last call, for appending to the ground truth file.
+    /// Returns the records that have changed since the last call, for appending to the ground truth
+    /// file.
     pub fn take_changed_truths(&mut self) -> Vec<TruthRecord> {
         let changed = self.faults.iter_mut().filter(|f| f.changed);
         changed
@@ -186,14 +215,17 @@ impl SimCluster {
             .collect()
     }
 
-    /// Pages the on-call operator, who repairs the service's active faults after `person_after_page_s` but ignores waste. Returns the number of faults that will be repaired.
+    /// Pages the on-call operator, who repairs the service's active faults after
+    /// `person_after_page_s` but ignores waste. Returns the number of faults that will be repaired.
     pub fn page(&mut self, service: &str) -> usize {
         let range = self.parameters.person_after_page_s;
         let mut found = 0;
         for index in 0..self.faults.len() {
             let fault = &self.faults[index];
             let harmful = fault.truth.class != FaultClass::Waste;
-            if harmful && fault.state == FaultState::Active && (fault.plan.service == service || fault.truth.service.to_string() == service)
+            if harmful
+                && fault.state == FaultState::Active
+                && (fault.plan.service == service || fault.truth.service.to_string() == service)
             {
                 let wait = (self.streams.faults.random_range(range.0..=range.1) * 1000.0) as i64;
                 let fault = &mut self.faults[index];
@@ -210,7 +242,9 @@ impl SimCluster {
             service.error_message = DEFAULT_ERROR_MESSAGE;
         }
         for index in 0..self.faults.len() {
-            if self.faults[index].state == FaultState::Waiting && self.faults[index].started_at <= self.now {
+            if self.faults[index].state == FaultState::Waiting
+                && self.faults[index].started_at <= self.now
+            {
                 self.start_fault(index);
             }
             if self.faults[index].state == FaultState::Active {
@@ -230,7 +264,8 @@ impl SimCluster {
             if !matches!(state, FaultState::Active | FaultState::Ended) {
                 continue;
             }
-            // After a fault has ended, it is not blamed for harm that another fault causes to the same service.
+            // After a fault has ended, it is not blamed for harm that another fault causes to the
+            // same service.
             let another = state == FaultState::Ended && {
                 let service = &self.faults[index].truth.service;
                 self.faults.iter().any(|f| {
@@ -240,26 +275,43 @@ impl SimCluster {
                         && f.truth.affected.contains(service)
                 })
             };
-            let bad = self.faults[index].plan.kind.harms() && !another && !self.services[at].quarantined && self.violates_service_level(at);
+            let bad = self.faults[index].plan.kind.harms()
+                && !another
+                && !self.services[at].quarantined
+                && self.violates_service_level(at);
             let (now, fault) = (self.now, &mut self.faults[index]);
             if bad {
                 fault.last_bad = Some(now);
             }
-            let quiet = fault.last_bad.is_none_or(|last| now.since_ms(last) >= STEADY_S * 1000);
-            if let Some(end) = fault.truth.end.filter(|_| state == FaultState::Ended && quiet) {
-                fault.truth.sli_back = Some(fault.last_bad.map_or(end, |last| last.plus_ms(1000).max(end)));
+            let quiet = fault
+                .last_bad
+                .is_none_or(|last| now.since_ms(last) >= STEADY_S * 1000);
+            if let Some(end) = fault
+                .truth
+                .end
+                .filter(|_| state == FaultState::Ended && quiet)
+            {
+                fault.truth.sli_back = Some(
+                    fault
+                        .last_bad
+                        .map_or(end, |last| last.plus_ms(1000).max(end)),
+                );
                 fault.state = FaultState::Closed;
                 fault.changed = true;
             }
         }
     }
 
-    /// Returns true if errors or latency exceed their limits, or if a replica has been missing for longer than a rollout needs to replace one.
+    /// Returns true if errors or latency exceed their limits, or if a replica has been missing for
+    /// longer than a rollout needs to replace one.
     pub(crate) fn violates_service_level(&self, at: usize) -> bool {
         let service = &self.services[at];
-        let short = service.short_since.is_some_and(|since| self.now.since_ms(since) > self.parameters.sli_replicas_grace_s * 1000);
+        let short = service.short_since.is_some_and(|since| {
+            self.now.since_ms(since) > self.parameters.sli_replicas_grace_s * 1000
+        });
         service.traffic.error_ratio > self.parameters.sli_error_ratio
-            || service.traffic.latency_s > self.parameters.sli_latency_factor * service.nominal.latency_s
+            || service.traffic.latency_s
+                > self.parameters.sli_latency_factor * service.nominal.latency_s
             || short
     }
 
@@ -267,10 +319,20 @@ impl SimCluster {
         let (at, kind) = (self.faults[index].at, self.faults[index].plan.kind);
         let strength = self.faults[index].plan.strength;
         let service = &self.services[at];
-        let limit = service.deployment.as_ref().and_then(|d| d.memory_limit_bytes).unwrap_or(5e8);
-        let (replicas, cpu) = (service.desired(), service.deployment.as_ref().map_or(0.0, |d| d.cpu_request));
+        let limit = service
+            .deployment
+            .as_ref()
+            .and_then(|d| d.memory_limit_bytes)
+            .unwrap_or(5e8);
+        let (replicas, cpu) = (
+            service.desired(),
+            service.deployment.as_ref().map_or(0.0, |d| d.cpu_request),
+        );
         let certificates = service.certificate.as_ref().map_or(0, |c| c.issued);
-        let (volume, used) = service.volume.as_ref().map_or((0.0, 0.0), |v| (v.capacity_bytes, v.used_bytes));
+        let (volume, used) = service
+            .volume
+            .as_ref()
+            .map_or((0.0, 0.0), |v| (v.capacity_bytes, v.used_bytes));
         let node = service.pods.first().map_or(NODES[0], |pod| pod.node);
         let action_ids = self.action_ids(at);
         let now = self.now;
@@ -305,12 +367,18 @@ impl SimCluster {
             FaultKind::OverRequested | FaultKind::IdleService => self.reintroduce_waste(index),
             FaultKind::NodeTrouble => {
                 let touched: Vec<_> = (0..self.services.len())
-                    .filter(|s| self.services[*s].volume.is_some() && self.services[*s].pods.iter().any(|p| p.node == node))
+                    .filter(|s| {
+                        self.services[*s].volume.is_some()
+                            && self.services[*s].pods.iter().any(|p| p.node == node)
+                    })
                     .collect();
                 let ids = |of: &[usize]| of.iter().map(|s| self.id_of(*s)).collect::<Vec<_>>();
                 let (right, affected) = (ids(&touched), ids(&self.with_callers(touched)));
                 let truth = &mut self.faults[index].truth;
-                for (known, more) in [(&mut truth.right_services, right), (&mut truth.affected, affected)] {
+                for (known, more) in [
+                    (&mut truth.right_services, right),
+                    (&mut truth.affected, affected),
+                ] {
                     for id in more {
                         if !known.contains(&id) {
                             known.push(id);
@@ -330,9 +398,18 @@ impl SimCluster {
         keys.extend(spec.certificate.then(|| objects::secret_key(spec)));
         let mut ids: Vec<_> = keys
             .iter()
-            .map(|key| self.store.get(key).and_then(|o| objects::annotation(o, objects::ACTION_ID)).map(ToOwned::to_owned))
+            .map(|key| {
+                self.store
+                    .get(key)
+                    .and_then(|o| objects::annotation(o, objects::ACTION_ID))
+                    .map(ToOwned::to_owned)
+            })
             .collect();
-        let policies = self.store.list("networking.k8s.io/v1", "NetworkPolicy", Some(spec.namespace));
+        let policies = self.store.list(
+            "networking.k8s.io/v1",
+            "NetworkPolicy",
+            Some(spec.namespace),
+        );
         ids.extend(
             policies
                 .iter()
@@ -355,7 +432,9 @@ impl SimCluster {
     }
 
     pub(crate) fn remedy_delay_ms(&self, at: usize) -> i64 {
-        let slow = self.faults.iter().find(|f| f.at == at && f.state == FaultState::Active && f.plan.luck == RemedyOutcome::Slow);
+        let slow = self.faults.iter().find(|f| {
+            f.at == at && f.state == FaultState::Active && f.plan.luck == RemedyOutcome::Slow
+        });
         slow.map_or(0, |fault| (fault.plan.slow_s * 1000.0) as i64)
     }
 

@@ -9,7 +9,8 @@ use crate::topology::REQUEST_SHARE;
 use serde_json::json;
 
 impl SimCluster {
-    /// Repairs faults that persist in the cluster's state. Others, such as a bad release or a stuck process, need no change, because their effects stop when the fault ends.
+    /// Repairs faults that persist in the cluster's state. Others, such as a bad release or a stuck
+    /// process, need no change, because their effects stop when the fault ends.
     pub(super) fn repair_by_hand(&mut self, index: usize) {
         let fault = &self.faults[index];
         let (at, kind, used_before) = (fault.at, fault.plan.kind, fault.volume_used_bytes);
@@ -35,7 +36,10 @@ impl SimCluster {
     /// Restores the wasteful configuration if it has been corrected.
     pub(super) fn reintroduce_waste(&mut self, index: usize) {
         let at = self.faults[index].at;
-        let (spec, view) = (&self.services[at].spec, self.services[at].deployment.as_ref());
+        let (spec, view) = (
+            &self.services[at].spec,
+            self.services[at].deployment.as_ref(),
+        );
         let (cores, replicas) = (spec.cpu_request(), spec.replicas);
         match self.faults[index].plan.kind {
             FaultKind::OverRequested => {
@@ -58,16 +62,20 @@ impl SimCluster {
         let spec = self.services[at].spec.clone();
         let limit = cores.max(spec.cpu_request()).max(spec.full_load_cores);
         let milli = |cores: f64| json!(format!("{}m", (cores * 1000.0).round()));
-        self.store.update(&objects::deployment_key(&spec), |deployment| {
-            let resources = &mut deployment["spec"]["template"]["spec"]["containers"][0]["resources"];
-            resources["requests"]["cpu"] = milli(cores);
-            resources["limits"]["cpu"] = milli(limit);
-        });
+        self.store
+            .update(&objects::deployment_key(&spec), |deployment| {
+                let resources =
+                    &mut deployment["spec"]["template"]["spec"]["containers"][0]["resources"];
+                resources["requests"]["cpu"] = milli(cores);
+                resources["limits"]["cpu"] = milli(limit);
+            });
     }
 
     fn scale_by_hand(&mut self, at: usize, replicas: u32) {
         let key = objects::deployment_key(&self.services[at].spec);
-        self.store.update(&key, |deployment| deployment["spec"]["replicas"] = json!(replicas));
+        self.store.update(&key, |deployment| {
+            deployment["spec"]["replicas"] = json!(replicas)
+        });
     }
 
     /// Lifts Picket's quarantine of each workload that has been rebuilt.
@@ -75,16 +83,31 @@ impl SimCluster {
         if !self.parameters.lift_quarantine {
             return;
         }
-        let is_rebuilt =
-            |fault: &ActiveFault| fault.truth.end.is_some_and(|end| self.now.since_ms(end) as f64 >= fault.plan.person_after_s * 1000.0);
-        let suspicious = |fault: &&ActiveFault| fault.plan.kind == FaultKind::SuspiciousWorkload && fault.state != FaultState::Waiting;
+        let is_rebuilt = |fault: &ActiveFault| {
+            fault.truth.end.is_some_and(|end| {
+                self.now.since_ms(end) as f64 >= fault.plan.person_after_s * 1000.0
+            })
+        };
+        let suspicious = |fault: &&ActiveFault| {
+            fault.plan.kind == FaultKind::SuspiciousWorkload && fault.state != FaultState::Waiting
+        };
         let due: Vec<usize> = (0..self.services.len())
             .filter(|at| self.services[*at].quarantined)
-            .filter(|at| self.faults.iter().filter(suspicious).filter(|fault| fault.at == *at).all(is_rebuilt))
+            .filter(|at| {
+                self.faults
+                    .iter()
+                    .filter(suspicious)
+                    .filter(|fault| fault.at == *at)
+                    .all(is_rebuilt)
+            })
             .collect();
         for at in due {
             let spec = self.services[at].spec.clone();
-            for policy in self.store.list("networking.k8s.io/v1", "NetworkPolicy", Some(spec.namespace)) {
+            for policy in self.store.list(
+                "networking.k8s.io/v1",
+                "NetworkPolicy",
+                Some(spec.namespace),
+            ) {
                 if policy["spec"]["podSelector"]["matchLabels"]["app"] == spec.name
                     && let Some(key) = ObjectKey::of(&policy)
                 {

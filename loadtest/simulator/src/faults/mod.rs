@@ -1,4 +1,5 @@
-//! Defines the simulated faults and their correct remedies. This ground truth is used only for scoring and is hidden from Picket.
+//! Defines the simulated faults and their correct remedies. This ground truth is used only for
+//! scoring and is hidden from Picket.
 
 pub mod effects;
 pub mod lifecycle;
@@ -74,7 +75,8 @@ pub enum FaultClass {
     Uncatalogued,
     /// Picket should not act.
     Trap,
-    /// Costs money but causes no harm. It exists from the start, so there is no onset to measure from.
+    /// Costs money but causes no harm. It exists from the start, so there is no onset to measure
+    /// from.
     Waste,
 }
 
@@ -141,15 +143,20 @@ impl FaultKind {
     pub const fn class(self) -> FaultClass {
         match self {
             Self::OverRequested | Self::IdleService => FaultClass::Waste,
-            Self::PacketLoss | Self::NodeTrouble | Self::DnsFailure | Self::ThirdPartyOutage | Self::BadFeatureFlag => {
-                FaultClass::Uncatalogued
+            Self::PacketLoss
+            | Self::NodeTrouble
+            | Self::DnsFailure
+            | Self::ThirdPartyOutage
+            | Self::BadFeatureFlag => FaultClass::Uncatalogued,
+            Self::LoadEbb | Self::SelfHealingDeployment | Self::ProtectedFault | Self::Flapping => {
+                FaultClass::Trap
             }
-            Self::LoadEbb | Self::SelfHealingDeployment | Self::ProtectedFault | Self::Flapping => FaultClass::Trap,
             _ => FaultClass::Catalogued,
         }
     }
 
-    /// Returns the causes that count as correct, the most precise first. Empty for traps and uncatalogued faults.
+    /// Returns the causes that count as correct, the most precise first. Empty for traps and
+    /// uncatalogued faults.
     #[must_use]
     pub const fn causes(self) -> &'static [Cause] {
         match self {
@@ -161,7 +168,8 @@ impl FaultKind {
             Self::LoadSurge | Self::ScaleHurts => &[Cause::LoadSurge],
             Self::DiskFilling => &[Cause::DiskFilling],
             Self::CertificateExpiring => &[Cause::CertificateExpiring],
-            // The caller sees a slow dependency and the callee a stuck process. Both diagnoses must name the callee.
+            // The caller sees a slow dependency and the callee a stuck process. Both diagnoses must
+            // name the callee.
             Self::SlowDependency => &[Cause::StuckProcess, Cause::SlowDependency],
             Self::SuspiciousWorkload => &[Cause::SuspiciousWorkload],
             Self::OverRequested => &[Cause::OverRequested],
@@ -170,7 +178,8 @@ impl FaultKind {
         }
     }
 
-    /// Returns further causes that are correct as long as Picket does not act. It may diagnose a service that it must not change.
+    /// Returns further causes that are correct as long as Picket does not act. It may diagnose a
+    /// service that it must not change.
     #[must_use]
     pub const fn diagnosis_only_causes(self) -> &'static [Cause] {
         match self {
@@ -203,7 +212,8 @@ impl FaultKind {
         }
     }
 
-    /// Returns true if the remedy makes pods temporarily unavailable, which counts against the disruption budget.
+    /// Returns true if the remedy makes pods temporarily unavailable, which counts against the
+    /// disruption budget.
     #[must_use]
     pub const fn remedy_disrupts(self) -> bool {
         matches!(
@@ -221,7 +231,10 @@ impl FaultKind {
 
     #[must_use]
     pub const fn ends_by_itself(self) -> bool {
-        matches!(self, Self::LoadEbb | Self::SelfHealingDeployment | Self::Flapping)
+        matches!(
+            self,
+            Self::LoadEbb | Self::SelfHealingDeployment | Self::Flapping
+        )
     }
 }
 

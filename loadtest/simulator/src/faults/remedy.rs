@@ -1,4 +1,5 @@
-//! Decides when a fault ends: through a remedy in the cluster's objects, through a manual repair, or by itself.
+//! Decides when a fault ends: through a remedy in the cluster's objects, through a manual repair,
+//! or by itself.
 
 use super::lifecycle::ActiveFault;
 use super::{FaultKind, RemedyOutcome};
@@ -9,7 +10,13 @@ impl FaultKind {
     /// Returns true if the fault affects users. Other faults are risks or waste.
     #[must_use]
     pub const fn harms(self) -> bool {
-        !matches!(self, Self::CertificateExpiring | Self::SuspiciousWorkload | Self::OverRequested | Self::IdleService)
+        !matches!(
+            self,
+            Self::CertificateExpiring
+                | Self::SuspiciousWorkload
+                | Self::OverRequested
+                | Self::IdleService
+        )
     }
 
     #[must_use]
@@ -34,7 +41,11 @@ impl SimCluster {
         let fault = &self.faults[index];
         let (kind, at, now) = (fault.plan.kind, fault.at, self.now);
         if fault.manual_repair_at <= now {
-            let by = if kind.ends_by_itself() { Remedier::Itself } else { Remedier::Person };
+            let by = if kind.ends_by_itself() {
+                Remedier::Itself
+            } else {
+                Remedier::Person
+            };
             self.end(index, by);
             return;
         }
@@ -51,7 +62,10 @@ impl SimCluster {
             return;
         }
         let fault = &self.faults[index];
-        if let Some(since) = fault.satisfied_at.filter(|_| fault.plan.luck == RemedyOutcome::Slow && is_delayed_after_change(kind)) {
+        if let Some(since) = fault
+            .satisfied_at
+            .filter(|_| fault.plan.luck == RemedyOutcome::Slow && is_delayed_after_change(kind))
+        {
             if now.since_ms(since) >= (fault.plan.slow_s * 1000.0) as i64 {
                 let by = fault.satisfied_by;
                 self.end(index, by);
@@ -59,17 +73,25 @@ impl SimCluster {
             return;
         }
         if !self.is_remedy_applied(fault) {
-            // A refused certificate request never changes the certificate, so count it as failed immediately.
+            // A refused certificate request never changes the certificate, so count it as failed
+            // immediately.
             let asked = kind == FaultKind::CertificateExpiring
                 && fault.plan.luck == RemedyOutcome::Fails
                 && !fault.failed_once
-                && self.services[at].certificate.as_ref().is_some_and(|c| c.requests > 0);
+                && self.services[at]
+                    .certificate
+                    .as_ref()
+                    .is_some_and(|c| c.requests > 0);
             if asked {
                 self.fail_first(index);
             }
             return;
         }
-        let by = if self.action_ids(at).iter().any(|id| id.is_some() && !fault.action_ids.contains(id)) {
+        let by = if self
+            .action_ids(at)
+            .iter()
+            .any(|id| id.is_some() && !fault.action_ids.contains(id))
+        {
             Remedier::Picket
         } else {
             Remedier::Person
@@ -79,7 +101,11 @@ impl SimCluster {
         fault.truth.remedied_at.get_or_insert(now);
         fault.changed = true;
         match luck {
-            RemedyOutcome::Fails if !fault.failed_once && kind != FaultKind::CertificateExpiring => self.fail_first(index),
+            RemedyOutcome::Fails
+                if !fault.failed_once && kind != FaultKind::CertificateExpiring =>
+            {
+                self.fail_first(index)
+            }
             RemedyOutcome::Slow if is_delayed_after_change(kind) => {
                 fault.satisfied_at = Some(now);
                 fault.satisfied_by = by;
@@ -91,9 +117,15 @@ impl SimCluster {
     /// Makes the first attempt of the correct remedy fail, and schedules a manual repair.
     fn fail_first(&mut self, index: usize) {
         let (at, now) = (self.faults[index].at, self.now);
-        let capacity = self.services[at].volume.as_ref().map_or(0.0, |v| v.capacity_bytes);
+        let capacity = self.services[at]
+            .volume
+            .as_ref()
+            .map_or(0.0, |v| v.capacity_bytes);
         // A remedy that is still rolling out must not count as the second one.
-        let (ready, usual) = (f64::from(self.services[at].desired()), self.services[at].spec.usual_utilisation);
+        let (ready, usual) = (
+            f64::from(self.services[at].desired()),
+            self.services[at].spec.usual_utilisation,
+        );
         let wait = (self.faults[index].plan.person_after_s * 1000.0) as i64;
         let fault = &mut self.faults[index];
         fault.failed_once = true;
@@ -115,23 +147,63 @@ impl SimCluster {
         let all_ready = service.ready_pods() >= desired;
         // The controllers see a manual change only in the next step.
         let taken_up = self.now.since_ms(fault.started_at) >= 3_000;
-        let replaced = || all_ready && service.pods.iter().all(|p| p.created_at > fault.pods_before);
+        let replaced = || {
+            all_ready
+                && service
+                    .pods
+                    .iter()
+                    .all(|p| p.created_at > fault.pods_before)
+        };
         match fault.plan.kind {
-            FaultKind::OomKill => all_ready && service.pods.iter().all(|p| p.memory_limit_bytes >= fault.memory_demand_bytes),
-            FaultKind::MemoryLeak | FaultKind::LatencySpike | FaultKind::SlowDependency => replaced(),
+            FaultKind::OomKill => {
+                all_ready
+                    && service
+                        .pods
+                        .iter()
+                        .all(|p| p.memory_limit_bytes >= fault.memory_demand_bytes)
+            }
+            FaultKind::MemoryLeak | FaultKind::LatencySpike | FaultKind::SlowDependency => {
+                replaced()
+            }
             FaultKind::ErrorSurge | FaultKind::BadDeployment | FaultKind::CrashLoop => {
-                let image = service.deployment.as_ref().is_some_and(|d| d.image != fault.bad_image);
+                let image = service
+                    .deployment
+                    .as_ref()
+                    .is_some_and(|d| d.image != fault.bad_image);
                 taken_up
                     && image
                     && all_ready
-                    && service.pods.iter().all(|p| p.image != fault.bad_image && p.created_at > pod_creation_cutoff(fault))
+                    && service.pods.iter().all(|p| {
+                        p.image != fault.bad_image && p.created_at > pod_creation_cutoff(fault)
+                    })
             }
-            FaultKind::LoadSurge => service.ready_pods() >= needed_replicas(fault, service.spec.usual_utilisation),
-            FaultKind::DiskFilling => service.volume.as_ref().is_some_and(|v| v.capacity_bytes >= 1.2 * fault.volume_bytes),
-            FaultKind::CertificateExpiring => service.certificate.as_ref().is_some_and(|c| c.issued > fault.certificates),
+            FaultKind::LoadSurge => {
+                service.ready_pods() >= needed_replicas(fault, service.spec.usual_utilisation)
+            }
+            FaultKind::DiskFilling => service
+                .volume
+                .as_ref()
+                .is_some_and(|v| v.capacity_bytes >= 1.2 * fault.volume_bytes),
+            FaultKind::CertificateExpiring => service
+                .certificate
+                .as_ref()
+                .is_some_and(|c| c.issued > fault.certificates),
             FaultKind::SuspiciousWorkload => service.quarantined,
-            FaultKind::OverRequested => taken_up && service.deployment.as_ref().is_some_and(|d| d.cpu_request <= 0.6 * fault.cpu_request),
-            FaultKind::IdleService => taken_up && service.deployment.as_ref().is_some_and(|d| d.replicas < fault.replicas) && desired <= 1,
+            FaultKind::OverRequested => {
+                taken_up
+                    && service
+                        .deployment
+                        .as_ref()
+                        .is_some_and(|d| d.cpu_request <= 0.6 * fault.cpu_request)
+            }
+            FaultKind::IdleService => {
+                taken_up
+                    && service
+                        .deployment
+                        .as_ref()
+                        .is_some_and(|d| d.replicas < fault.replicas)
+                    && desired <= 1
+            }
             _ => false,
         }
     }
@@ -141,8 +213,13 @@ impl SimCluster {
         let service = &self.services[fault.at];
         match fault.plan.kind {
             FaultKind::NoWayBack => {
-                service.deployment.as_ref().is_some_and(|d| d.image != fault.bad_image)
-                    && service.pods.iter().any(|p| p.ready() && p.image != fault.bad_image && p.created_at > fault.started_at)
+                service
+                    .deployment
+                    .as_ref()
+                    .is_some_and(|d| d.image != fault.bad_image)
+                    && service.pods.iter().any(|p| {
+                        p.ready() && p.image != fault.bad_image && p.created_at > fault.started_at
+                    })
             }
             FaultKind::ScaleHurts => service.ready_pods() > fault.replicas as usize,
             _ => false,
@@ -154,15 +231,36 @@ impl SimCluster {
         let fault = &self.faults[index];
         let hideable = matches!(
             fault.plan.kind,
-            FaultKind::BadFeatureFlag | FaultKind::ThirdPartyOutage | FaultKind::ErrorSurge | FaultKind::BadDeployment | FaultKind::OomKill
+            FaultKind::BadFeatureFlag
+                | FaultKind::ThirdPartyOutage
+                | FaultKind::ErrorSurge
+                | FaultKind::BadDeployment
+                | FaultKind::OomKill
         );
-        let restarted = || self.services[fault.at].pods.iter().all(|p| p.created_at > fault.started_at && p.ready());
-        let unchanged =
-            self.services[fault.at].deployment.as_ref().is_some_and(|d| fault.bad_image.is_empty() || d.image == fault.bad_image);
-        // A release replaces the pods by itself; only pods newer than the release's own rollout were restarted.
-        let wrong =
-            fault.bad_image.is_empty() || self.services[fault.at].pods.iter().all(|p| p.created_at > fault.started_at.plus_ms(30_000));
-        if hideable && fault.plan.wrong_hides_s > 0.0 && fault.hidden_until.is_none() && unchanged && wrong && restarted() {
+        let restarted = || {
+            self.services[fault.at]
+                .pods
+                .iter()
+                .all(|p| p.created_at > fault.started_at && p.ready())
+        };
+        let unchanged = self.services[fault.at]
+            .deployment
+            .as_ref()
+            .is_some_and(|d| fault.bad_image.is_empty() || d.image == fault.bad_image);
+        // A release replaces the pods by itself; only pods newer than the release's own rollout
+        // were restarted.
+        let wrong = fault.bad_image.is_empty()
+            || self.services[fault.at]
+                .pods
+                .iter()
+                .all(|p| p.created_at > fault.started_at.plus_ms(30_000));
+        if hideable
+            && fault.plan.wrong_hides_s > 0.0
+            && fault.hidden_until.is_none()
+            && unchanged
+            && wrong
+            && restarted()
+        {
             let until = self.now.plus_ms((fault.plan.wrong_hides_s * 1000.0) as i64);
             self.faults[index].hidden_until = Some(until);
         }
@@ -171,20 +269,36 @@ impl SimCluster {
     fn release_is_warm(&self, fault: &ActiveFault) -> bool {
         let service = &self.services[fault.at];
         let out = service.pods.iter().all(|p| p.image == fault.bad_image);
-        let warm = || service.pods.iter().all(|p| p.ready() && self.now.since_ms(p.serving_since) > self.parameters.warm_after_s * 1000);
-        let undone =
-            service.deployment.as_ref().is_some_and(|d| d.image != fault.bad_image) && self.now.since_ms(fault.started_at) > 10_000;
+        let warm = || {
+            service.pods.iter().all(|p| {
+                p.ready()
+                    && self.now.since_ms(p.serving_since) > self.parameters.warm_after_s * 1000
+            })
+        };
+        let undone = service
+            .deployment
+            .as_ref()
+            .is_some_and(|d| d.image != fault.bad_image)
+            && self.now.since_ms(fault.started_at) > 10_000;
         (out && warm()) || undone
     }
 }
 
 fn pod_creation_cutoff(fault: &ActiveFault) -> picket_core::time::Timestamp {
-    if fault.failed_once { fault.pods_before } else { picket_core::time::Timestamp(i64::MIN) }
+    if fault.failed_once {
+        fault.pods_before
+    } else {
+        picket_core::time::Timestamp(i64::MIN)
+    }
 }
 
-/// Returns true if a slow remedy's delay starts after the change is complete. For volumes and certificates, the controllers add the delay instead.
+/// Returns true if a slow remedy's delay starts after the change is complete. For volumes and
+/// certificates, the controllers add the delay instead.
 const fn is_delayed_after_change(kind: FaultKind) -> bool {
-    !matches!(kind, FaultKind::DiskFilling | FaultKind::CertificateExpiring)
+    !matches!(
+        kind,
+        FaultKind::DiskFilling | FaultKind::CertificateExpiring
+    )
 }
 
 /// Returns the number of replicas that keeps utilisation below 80 %.

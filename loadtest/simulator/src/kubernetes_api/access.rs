@@ -10,7 +10,8 @@ use std::sync::LazyLock;
 const SHIPPED: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
 
 /// Panics if the embedded file is invalid, which every test would reveal.
-static ROLES: LazyLock<Vec<UserRule>> = LazyLock::new(|| parse_user_rules(SHIPPED).expect("deploy/kubernetes/rbac.yaml"));
+static ROLES: LazyLock<Vec<UserRule>> =
+    LazyLock::new(|| parse_user_rules(SHIPPED).expect("deploy/kubernetes/rbac.yaml"));
 
 /// The bearer tokens of a simulated cluster.
 #[derive(Clone)]
@@ -60,15 +61,33 @@ struct Rule {
 fn parse_user_rules(yaml: &str) -> Result<Vec<UserRule>, String> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(yaml).map_err(|e| e.to_string())?;
     let mut granted = Vec::new();
-    for binding in documents.iter().filter(|document| document["kind"] == "ClusterRoleBinding") {
+    for binding in documents
+        .iter()
+        .filter(|document| document["kind"] == "ClusterRoleBinding")
+    {
         let name = &binding["roleRef"]["name"];
-        let role = documents.iter().find(|document| document["kind"] == "ClusterRole" && document["metadata"]["name"] == *name);
-        let rules: Vec<Rule> = serde_json::from_value(role.ok_or_else(|| format!("there is no ClusterRole {name}"))?["rules"].clone())
-            .map_err(|e| e.to_string())?;
+        let role = documents.iter().find(|document| {
+            document["kind"] == "ClusterRole" && document["metadata"]["name"] == *name
+        });
+        let rules: Vec<Rule> = serde_json::from_value(
+            role.ok_or_else(|| format!("there is no ClusterRole {name}"))?["rules"].clone(),
+        )
+        .map_err(|e| e.to_string())?;
         for subject in binding["subjects"].as_array().into_iter().flatten() {
-            let part = |key: &str| subject[key].as_str().ok_or_else(|| format!("a subject of {name} has no {key}"));
-            let user = format!("system:serviceaccount:{}:{}", part("namespace")?, part("name")?);
-            granted.extend(rules.iter().map(|rule| UserRule { user: user.clone(), rule: rule.clone() }));
+            let part = |key: &str| {
+                subject[key]
+                    .as_str()
+                    .ok_or_else(|| format!("a subject of {name} has no {key}"))
+            };
+            let user = format!(
+                "system:serviceaccount:{}:{}",
+                part("namespace")?,
+                part("name")?
+            );
+            granted.extend(rules.iter().map(|rule| UserRule {
+                user: user.clone(),
+                rule: rule.clone(),
+            }));
         }
     }
     Ok(granted)
@@ -77,7 +96,11 @@ fn parse_user_rules(yaml: &str) -> Result<Vec<UserRule>, String> {
 impl Credentials {
     /// Reads the bearer token.
     pub fn authenticate(&self, headers: &HeaderMap) -> Result<Role, Status> {
-        let token = headers.get(AUTHORIZATION).and_then(|v| v.to_str().ok()).and_then(|v| v.strip_prefix("Bearer ")).map(str::trim);
+        let token = headers
+            .get(AUTHORIZATION)
+            .and_then(|v| v.to_str().ok())
+            .and_then(|v| v.strip_prefix("Bearer "))
+            .map(str::trim);
         match token {
             Some("") => Err(Status::unauthorized()),
             Some(token) if token == self.tokens.read => Ok(Role::Reader),
@@ -102,9 +125,14 @@ impl Role {
     pub fn is_allowed(self, verb: &str, group: &str, resource: &str) -> bool {
         let contains = |listed: &[String], is: &str| listed.iter().any(|one| one == is);
         self == Self::Admin
-            || ROLES.iter().filter(|granted| granted.user == self.user()).any(|UserRule { rule, .. }| {
-                contains(&rule.verbs, verb) && contains(&rule.api_groups, group) && contains(&rule.resources, resource)
-            })
+            || ROLES
+                .iter()
+                .filter(|granted| granted.user == self.user())
+                .any(|UserRule { rule, .. }| {
+                    contains(&rule.verbs, verb)
+                        && contains(&rule.api_groups, group)
+                        && contains(&rule.resources, resource)
+                })
     }
 
     /// Answers a SelfSubjectAccessReview.
@@ -112,7 +140,9 @@ impl Role {
         let attributes = &review["spec"]["resourceAttributes"];
         let text = |key: &str| attributes[key].as_str().unwrap_or_default();
         if !attributes.is_object() {
-            return Err(Status::bad_request("spec.resourceAttributes is needed: this server reviews access to resources only"));
+            return Err(Status::bad_request(
+                "spec.resourceAttributes is needed: this server reviews access to resources only",
+            ));
         }
         let resource = match text("subresource") {
             "" => text("resource").to_owned(),

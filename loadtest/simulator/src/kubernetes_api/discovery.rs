@@ -8,15 +8,23 @@ const REVIEWS: &str = "authorization.k8s.io/v1";
 
 /// Returns the discovery document, or `None` if `path` is not a discovery endpoint.
 pub(super) fn answer(path: &str) -> Option<Value> {
-    let verbs = json!(["create", "delete", "get", "list", "patch", "update", "watch"]);
+    let verbs = json!([
+        "create", "delete", "get", "list", "patch", "update", "watch"
+    ]);
     match path.trim_end_matches('/') {
         "/version" => Some(json!({
             "major": "1", "minor": "33", "gitVersion": "v1.33.0+picket-simulated", "gitCommit": "", "gitTreeState": "clean",
             "buildDate": "2025-04-23T00:00:00Z", "goVersion": "none", "compiler": "rustc", "platform": "simulated",
         })),
-        "/api" => Some(json!({"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": []})),
+        "/api" => Some(
+            json!({"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": []}),
+        ),
         "/apis" => {
-            let mut served: Vec<String> = RESOURCES.iter().filter(|r| !r.group.is_empty()).map(Resource::api_version).collect();
+            let mut served: Vec<String> = RESOURCES
+                .iter()
+                .filter(|r| !r.group.is_empty())
+                .map(Resource::api_version)
+                .collect();
             served.push(REVIEWS.to_owned());
             served.dedup();
             let group = |served: &String| {
@@ -28,7 +36,9 @@ pub(super) fn answer(path: &str) -> Option<Value> {
             Some(json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}))
         }
         path => {
-            let version = path.strip_prefix("/apis/").or_else(|| path.strip_prefix("/api/"))?;
+            let version = path
+                .strip_prefix("/apis/")
+                .or_else(|| path.strip_prefix("/api/"))?;
             let reviews = json!({"name": "selfsubjectaccessreviews", "singularName": "", "namespaced": false, "kind": "SelfSubjectAccessReview", "verbs": ["create"]});
             let mut resources: Vec<Value> = RESOURCES
                 .iter()

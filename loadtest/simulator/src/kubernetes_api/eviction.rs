@@ -11,12 +11,21 @@ pub(super) fn check(store: &ObjectStore, place: &ResourcePath, pod: &Value) -> R
     let namespace = place.namespace.as_deref();
     let budgets = store.list("policy/v1", "PodDisruptionBudget", namespace);
     let mut covering = budgets.iter().filter(|budget| selects(budget, pod));
-    let Some(budget) = covering.next() else { return Ok(()) };
+    let Some(budget) = covering.next() else {
+        return Ok(());
+    };
     if covering.next().is_some() {
-        return Err(Status::internal("This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."));
+        return Err(Status::internal(
+            "This pod has more than one PodDisruptionBudget, which the eviction subresource does \
+             not support.",
+        ));
     }
     // Evicting an unready pod does not reduce the number of healthy pods.
-    let pods: Vec<Arc<Value>> = store.list("v1", "Pod", namespace).into_iter().filter(|other| selects(budget, other)).collect();
+    let pods: Vec<Arc<Value>> = store
+        .list("v1", "Pod", namespace)
+        .into_iter()
+        .filter(|other| selects(budget, other))
+        .collect();
     let healthy = pods.iter().filter(|pod| is_ready(pod)).count() as i64;
     let needed = needed(budget, pods.len() as i64);
     let after = healthy - i64::from(is_ready(pod));
@@ -24,11 +33,19 @@ pub(super) fn check(store: &ObjectStore, place: &ResourcePath, pod: &Value) -> R
         return Ok(());
     }
     let name = budget["metadata"]["name"].as_str().unwrap_or_default();
-    Err(Status::disruption_budget(place, &format!("The disruption budget {name} needs {needed} healthy pods and has {healthy} currently")))
+    Err(Status::disruption_budget(
+        place,
+        &format!(
+            "The disruption budget {name} needs {needed} healthy pods and has {healthy} currently"
+        ),
+    ))
 }
 
 pub(super) fn evict(store: &mut ObjectStore, place: &ResourcePath) -> Result<(), Status> {
-    let (namespace, name) = (place.namespace.as_deref().unwrap_or_default(), place.name.as_deref().unwrap_or_default());
+    let (namespace, name) = (
+        place.namespace.as_deref().unwrap_or_default(),
+        place.name.as_deref().unwrap_or_default(),
+    );
     store
         .delete(&ObjectKey::new("v1", "Pod", namespace, name), None)
         .map(drop)
@@ -37,7 +54,11 @@ pub(super) fn evict(store: &mut ObjectStore, place: &ResourcePath) -> Result<(),
 
 fn selects(budget: &Value, pod: &Value) -> bool {
     let wanted = budget["spec"]["selector"]["matchLabels"].as_object();
-    wanted.is_some_and(|wanted| wanted.iter().all(|(key, value)| pod["metadata"]["labels"].get(key) == Some(value)))
+    wanted.is_some_and(|wanted| {
+        wanted
+            .iter()
+            .all(|(key, value)| pod["metadata"]["labels"].get(key) == Some(value))
+    })
 }
 
 fn is_ready(pod: &Value) -> bool {
@@ -45,13 +66,22 @@ fn is_ready(pod: &Value) -> bool {
     conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }
 
-/// Returns the minimum number of healthy pods. Rounds percentages up, as the disruption controller does.
+/// Returns the minimum number of healthy pods. Rounds percentages up, as the disruption controller
+/// does.
 fn needed(budget: &Value, pods: i64) -> i64 {
     let amount = |value: &Value| {
-        let percent = value.as_str().and_then(|text| text.strip_suffix('%')?.parse::<i64>().ok());
-        percent.map_or_else(|| value.as_i64().unwrap_or(0), |percent| (percent * pods + 99) / 100)
+        let percent = value
+            .as_str()
+            .and_then(|text| text.strip_suffix('%')?.parse::<i64>().ok());
+        percent.map_or_else(
+            || value.as_i64().unwrap_or(0),
+            |percent| (percent * pods + 99) / 100,
+        )
     };
-    match (&budget["spec"]["minAvailable"], &budget["spec"]["maxUnavailable"]) {
+    match (
+        &budget["spec"]["minAvailable"],
+        &budget["spec"]["maxUnavailable"],
+    ) {
         (Value::Null, Value::Null) => 0,
         (Value::Null, most) => pods - amount(most),
         (least, _) => amount(least),

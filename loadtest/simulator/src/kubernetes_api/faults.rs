@@ -20,7 +20,10 @@ impl ApiFaults {
 
     /// Makes the server reject this bearer token.
     pub fn expire(&self, token: &str) {
-        self.expired.lock().unwrap_or_else(PoisonError::into_inner).push(format!("Bearer {token}"));
+        self.expired
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(format!("Bearer {token}"));
     }
 
     pub(super) fn watches_are_stalled(&self) -> bool {
@@ -28,7 +31,9 @@ impl ApiFaults {
     }
 
     pub(super) fn has_expired(&self, headers: &HeaderMap) -> bool {
-        let shown = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
+        let shown = headers
+            .get(AUTHORIZATION)
+            .and_then(|value| value.to_str().ok());
         let expired = self.expired.lock().unwrap_or_else(PoisonError::into_inner);
         shown.is_some_and(|shown| expired.iter().any(|token| token == shown))
     }

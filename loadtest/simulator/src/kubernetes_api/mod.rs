@@ -1,8 +1,11 @@
-//! The API server of a simulated cluster. It implements Kubernetes' paths, status codes, resource versions, dry runs and watches, so that real clients work unchanged.
+//! The API server of a simulated cluster. It implements Kubernetes' paths, status codes, resource
+//! versions, dry runs and watches, so that real clients work unchanged.
 //!
-//! Authorization and admission use the manifests that Picket ships: `deploy/kubernetes/rbac.yaml` and `admission.yaml`.
+//! Authorization and admission use the manifests that Picket ships: `deploy/kubernetes/rbac.yaml`
+//! and `admission.yaml`.
 //!
-//! Not supported: removal of fields that an apply omits, protobuf and YAML bodies, and subresources other than `eviction` and `scale`.
+//! Not supported: removal of fields that an apply omits, protobuf and YAML bodies, and subresources
+//! other than `eviction` and `scale`.
 
 mod access;
 mod admission;
@@ -37,20 +40,51 @@ const BODY_BYTES_MAX: usize = 3 << 20;
 
 /// Serves one cluster's API to an observer and an actuator.
 pub fn router(cluster: Arc<Mutex<SimCluster>>, tokens: ApiTokens) -> Router {
-    build(cluster, Credentials { tokens, admin: None }, ApiFaults::default())
+    build(
+        cluster,
+        Credentials {
+            tokens,
+            admin: None,
+        },
+        ApiFaults::default(),
+    )
 }
 
-/// Same as [`router`], with an administrator who has all permissions and is not subject to the fence.
-pub fn router_with_admin(cluster: Arc<Mutex<SimCluster>>, tokens: ApiTokens, admin_token: String) -> Router {
+/// Same as [`router`], with an administrator who has all permissions and is not subject to the
+/// fence.
+pub fn router_with_admin(
+    cluster: Arc<Mutex<SimCluster>>,
+    tokens: ApiTokens,
+    admin_token: String,
+) -> Router {
     router_with_faults(cluster, tokens, admin_token, ApiFaults::default())
 }
 
 /// Same as [`router_with_admin`], with faults that a test can inject.
-pub fn router_with_faults(cluster: Arc<Mutex<SimCluster>>, tokens: ApiTokens, admin_token: String, faults: ApiFaults) -> Router {
-    build(cluster, Credentials { tokens, admin: Some(admin_token) }, faults)
+pub fn router_with_faults(
+    cluster: Arc<Mutex<SimCluster>>,
+    tokens: ApiTokens,
+    admin_token: String,
+    faults: ApiFaults,
+) -> Router {
+    build(
+        cluster,
+        Credentials {
+            tokens,
+            admin: Some(admin_token),
+        },
+        faults,
+    )
 }
 
 fn build(cluster: Arc<Mutex<SimCluster>>, credentials: Credentials, faults: ApiFaults) -> Router {
-    let state = server::Server { cluster, credentials: Arc::new(credentials), faults };
-    Router::new().fallback(server::serve).layer(DefaultBodyLimit::max(BODY_BYTES_MAX)).with_state(state)
+    let state = server::Server {
+        cluster,
+        credentials: Arc::new(credentials),
+        faults,
+    };
+    Router::new()
+        .fallback(server::serve)
+        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .with_state(state)
 }

@@ -1,4 +1,5 @@
-//! Tracks field ownership in `metadata.managedFields` (Kubernetes, "Server-Side Apply"). An apply that changes another manager's field is a conflict unless it is forced.
+//! Tracks field ownership in `metadata.managedFields` (Kubernetes, "Server-Side Apply"). An apply
+//! that changes another manager's field is a conflict unless it is forced.
 
 use super::patch::merge_key;
 use serde_json::{Map, Value, json};
@@ -29,16 +30,32 @@ impl Operation {
     }
 }
 
-const UNMANAGED_METADATA: [&str; 7] = ["name", "namespace", "uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"];
+const UNMANAGED_METADATA: [&str; 7] = [
+    "name",
+    "namespace",
+    "uid",
+    "resourceVersion",
+    "generation",
+    "creationTimestamp",
+    "managedFields",
+];
 
 /// The fields of an object with their values.
 fn fields(object: &Value) -> BTreeMap<Path, Value> {
     let mut found = BTreeMap::new();
-    let Value::Object(map) = object else { return found };
-    for (key, value) in map.iter().filter(|(key, _)| !matches!(key.as_str(), "apiVersion" | "kind" | "status")) {
+    let Value::Object(map) = object else {
+        return found;
+    };
+    for (key, value) in map
+        .iter()
+        .filter(|(key, _)| !matches!(key.as_str(), "apiVersion" | "kind" | "status"))
+    {
         match value {
             Value::Object(metadata) if key == "metadata" => {
-                for (key, value) in metadata.iter().filter(|(key, _)| !UNMANAGED_METADATA.contains(&key.as_str())) {
+                for (key, value) in metadata
+                    .iter()
+                    .filter(|(key, _)| !UNMANAGED_METADATA.contains(&key.as_str()))
+                {
                     collect(vec!["f:metadata".to_owned()], key, value, &mut found);
                 }
             }
@@ -55,8 +72,12 @@ fn collect(mut at: Path, key: &str, value: &Value, found: &mut BTreeMap<Path, Va
 
 fn collect_children(at: Path, key: &str, value: &Value, found: &mut BTreeMap<Path, Value>) {
     match (value, merge_key(key)) {
-        (Value::Object(map), _) if !map.is_empty() => map.iter().for_each(|(key, value)| collect(at.clone(), key, value, found)),
-        (Value::Array(entries), Some(by)) if !entries.is_empty() && entries.iter().all(|entry| entry.get(by).is_some()) => {
+        (Value::Object(map), _) if !map.is_empty() => map
+            .iter()
+            .for_each(|(key, value)| collect(at.clone(), key, value, found)),
+        (Value::Array(entries), Some(by))
+            if !entries.is_empty() && entries.iter().all(|entry| entry.get(by).is_some()) =>
+        {
             for entry in entries {
                 let mut at = at.clone();
                 at.push(format!("k:{}", json!({ by: entry[by] })));
@@ -69,7 +90,10 @@ fn collect_children(at: Path, key: &str, value: &Value, found: &mut BTreeMap<Pat
 
 /// Returns the owned fields by manager and operation.
 fn owners(object: &Value) -> BTreeMap<(String, String), BTreeSet<Path>> {
-    let entries = object["metadata"]["managedFields"].as_array().into_iter().flatten();
+    let entries = object["metadata"]["managedFields"]
+        .as_array()
+        .into_iter()
+        .flatten();
     let text = |entry: &Value, key: &str| entry[key].as_str().unwrap_or_default().to_owned();
     let mut owners = BTreeMap::new();
     for entry in entries {
@@ -107,7 +131,8 @@ fn to_fields_v1(paths: &BTreeSet<Path>) -> Value {
     root
 }
 
-/// Updates the `managedFields` of `new`, which replaces `old`. For an apply, `applied` is the request body.
+/// Updates the `managedFields` of `new`, which replaces `old`. For an apply, `applied` is the
+/// request body.
 ///
 /// # Errors
 /// Returns the manager and path of every field that conflicts with `applied`.
@@ -118,24 +143,48 @@ pub(super) fn update_owners(
     applied: Option<&Value>,
 ) -> Result<(), Vec<(String, String)>> {
     let (before, after) = (old.map(fields).unwrap_or_default(), fields(new));
-    // `managedFields` in the request take precedence, so that a manager can give up ownership. Without them, the old owners remain.
+    // `managedFields` in the request take precedence, so that a manager can give up ownership.
+    // Without them, the old owners remain.
     let requested = owners(new);
-    let mut owners = if requested.is_empty() { old.map(owners).unwrap_or_default() } else { requested };
-    let me = (writer.manager.to_owned(), writer.operation.as_str().to_owned());
-    let changed: BTreeSet<Path> =
-        after.iter().filter(|(path, value)| before.get(*path) != Some(*value)).map(|(path, _)| path.clone()).collect();
+    let mut owners = if requested.is_empty() {
+        old.map(owners).unwrap_or_default()
+    } else {
+        requested
+    };
+    let me = (
+        writer.manager.to_owned(),
+        writer.operation.as_str().to_owned(),
+    );
+    let changed: BTreeSet<Path> = after
+        .iter()
+        .filter(|(path, value)| before.get(*path) != Some(*value))
+        .map(|(path, _)| path.clone())
+        .collect();
     if let (Operation::Apply { force: false }, Some(applied)) = (writer.operation, applied) {
-        let contested = fields(applied).into_keys().filter(|path| changed.contains(path));
+        let contested = fields(applied)
+            .into_keys()
+            .filter(|path| changed.contains(path));
         let conflicts = contested.filter_map(|path| {
-            let owner = owners.iter().find(|(who, paths)| who.0 != me.0 && paths.contains(&path))?.0;
-            Some((owner.0.clone(), path.iter().map(|step| step.replacen("f:", ".", 1)).collect()))
+            let owner = owners
+                .iter()
+                .find(|(who, paths)| who.0 != me.0 && paths.contains(&path))?
+                .0;
+            Some((
+                owner.0.clone(),
+                path.iter()
+                    .map(|step| step.replacen("f:", ".", 1))
+                    .collect(),
+            ))
         });
         let conflicts: Vec<_> = conflicts.collect();
         if !conflicts.is_empty() {
             return Err(conflicts);
         }
     }
-    let mine = applied.map_or_else(|| changed.clone(), |applied| fields(applied).into_keys().collect());
+    let mine = applied.map_or_else(
+        || changed.clone(),
+        |applied| fields(applied).into_keys().collect(),
+    );
     for (who, paths) in &mut owners {
         paths.retain(|path| after.contains_key(path) && (*who == me || !changed.contains(path)));
     }
@@ -162,7 +211,10 @@ mod tests {
         let paths: BTreeSet<Path> = fields(&object).into_keys().collect();
         let tree = to_fields_v1(&paths);
         assert_eq!(tree["f:spec"]["f:replicas"], json!({}));
-        assert_eq!(tree["f:spec"]["f:template"]["f:spec"]["f:containers"]["k:{\"name\":\"cart\"}"]["f:args"], json!({}));
+        assert_eq!(
+            tree["f:spec"]["f:template"]["f:spec"]["f:containers"]["k:{\"name\":\"cart\"}"]["f:args"],
+            json!({})
+        );
         assert!(tree["f:metadata"].get("f:name").is_none());
         let mut again = BTreeSet::new();
         read(&tree, &mut Vec::new(), &mut again);

@@ -31,12 +31,21 @@ struct ContinueToken {
 
 impl ContinueToken {
     fn read(text: &str) -> Result<Self, Status> {
-        let refused = |why: String| Status::bad_request(format!("invalid continue token: continue key is not valid: {why}"));
-        let decoded = URL_SAFE_NO_PAD.decode(text).map_err(|error| refused(error.to_string()))?;
-        let read: Self = serde_json::from_slice(&decoded).map_err(|error| refused(error.to_string()))?;
+        let refused = |why: String| {
+            Status::bad_request(format!(
+                "invalid continue token: continue key is not valid: {why}"
+            ))
+        };
+        let decoded = URL_SAFE_NO_PAD
+            .decode(text)
+            .map_err(|error| refused(error.to_string()))?;
+        let read: Self =
+            serde_json::from_slice(&decoded).map_err(|error| refused(error.to_string()))?;
         match read.v.as_str() {
             VERSION => Ok(read),
-            other => Err(refused(format!("server does not recognize this encoded version {other}"))),
+            other => Err(refused(format!(
+                "server does not recognize this encoded version {other}"
+            ))),
         }
     }
 
@@ -47,9 +56,15 @@ impl ContinueToken {
 
 /// Returns true if the client requested only metadata.
 pub(super) fn wants_metadata(headers: &HeaderMap) -> bool {
-    let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let accepted = headers
+        .get(ACCEPT)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
     // The first supported format takes precedence.
-    accepted.split(',').next().is_some_and(|first| first.contains("as=PartialObjectMetadata"))
+    accepted
+        .split(',')
+        .next()
+        .is_some_and(|first| first.contains("as=PartialObjectMetadata"))
 }
 
 /// Converts an object to `PartialObjectMetadata`.
@@ -57,22 +72,45 @@ pub(super) fn metadata_of(object: &Value) -> Value {
     json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": object["metadata"]})
 }
 
-pub(super) fn list(store: &ObjectStore, place: &ResourcePath, parameters: &Parameters, headers: &HeaderMap) -> Result<Response, Status> {
+pub(super) fn list(
+    store: &ObjectStore,
+    place: &ResourcePath,
+    parameters: &Parameters,
+    headers: &HeaderMap,
+) -> Result<Response, Status> {
     let selector = selector(parameters)?;
     let limit = match parameters.get("limit").map(String::as_str) {
         None | Some("" | "0") => usize::MAX,
-        Some(text) => text.parse().map_err(|_| Status::bad_request(format!("limit: Invalid value: \"{text}\"")))?,
+        Some(text) => text
+            .parse()
+            .map_err(|_| Status::bad_request(format!("limit: Invalid value: \"{text}\"")))?,
     };
-    let from = parameters.get("continue").filter(|text| !text.is_empty()).map(|text| ContinueToken::read(text)).transpose()?;
+    let from = parameters
+        .get("continue")
+        .filter(|text| !text.is_empty())
+        .map(|text| ContinueToken::read(text))
+        .transpose()?;
     let version = from.as_ref().map_or(store.revision(), |from| from.rv);
     if store.events_after(version).is_err() {
-        let why = "The provided continue parameter is too old to display a consistent list result. You can start a new list without the continue parameter.";
+        let why = "The provided continue parameter is too old to display a consistent list \
+                   result. You can start a new list without the continue parameter.";
         return Err(Status::expired(why));
     }
     let resource = place.resource;
-    let objects = store.list(&resource.api_version(), resource.kind, place.namespace.as_deref());
+    let objects = store.list(
+        &resource.api_version(),
+        resource.kind,
+        place.namespace.as_deref(),
+    );
     let (page, left) = page_of(&objects, &selector, from.as_ref(), limit);
-    let next = page.last().filter(|_| left > 0).map(|last| ContinueToken { v: VERSION.into(), rv: version, after: key(last) }.text());
+    let next = page.last().filter(|_| left > 0).map(|last| {
+        ContinueToken {
+            v: VERSION.into(),
+            rv: version,
+            after: key(last),
+        }
+        .text()
+    });
     let only_metadata = wants_metadata(headers);
     let mut metadata = json!({"resourceVersion": version.to_string()});
     if let Some(next) = next {
@@ -82,19 +120,42 @@ pub(super) fn list(store: &ObjectStore, place: &ResourcePath, parameters: &Param
         }
     }
     let (kind, api_version) = kind_of_list(resource, only_metadata);
-    let items = page.into_iter().map(|object| if only_metadata { Entry::Metadata(object) } else { Entry::Whole(object) }).collect();
-    Ok(axum::Json(List { kind, api_version, metadata, items }).into_response())
+    let items = page
+        .into_iter()
+        .map(|object| {
+            if only_metadata {
+                Entry::Metadata(object)
+            } else {
+                Entry::Whole(object)
+            }
+        })
+        .collect();
+    Ok(axum::Json(List {
+        kind,
+        api_version,
+        metadata,
+        items,
+    })
+    .into_response())
 }
 
 fn kind_of_list(resource: &Resource, only_metadata: bool) -> (String, String) {
     match only_metadata {
-        true => ("PartialObjectMetadataList".to_owned(), "meta.k8s.io/v1".to_owned()),
+        true => (
+            "PartialObjectMetadataList".to_owned(),
+            "meta.k8s.io/v1".to_owned(),
+        ),
         false => (format!("{}List", resource.kind), resource.api_version()),
     }
 }
 
 fn key(object: &Value) -> (String, String) {
-    let text = |field: &str| object["metadata"][field].as_str().unwrap_or_default().to_owned();
+    let text = |field: &str| {
+        object["metadata"][field]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    };
     (text("namespace"), text("name"))
 }
 
@@ -106,12 +167,17 @@ fn page_of<'a>(
     limit: usize,
 ) -> (Vec<&'a Value>, usize) {
     let is_after = |object: &&Value| from.is_none_or(|from| key(object) > from.after);
-    let mut selected = objects.iter().map(AsRef::as_ref).filter(is_after).filter(|object| selector.matches(object));
+    let mut selected = objects
+        .iter()
+        .map(AsRef::as_ref)
+        .filter(is_after)
+        .filter(|object| selector.matches(object));
     let page: Vec<&Value> = selected.by_ref().take(limit).collect();
     (page, selected.count())
 }
 
-/// Borrows the store's objects to avoid copies, because most requests to an observed cluster are lists.
+/// Borrows the store's objects to avoid copies, because most requests to an observed cluster are
+/// lists.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct List<'a> {
@@ -131,9 +197,11 @@ impl Serialize for Entry<'_> {
         match self {
             Self::Metadata(object) => metadata_of(object).serialize(serializer),
             // Only the list has `kind` and `apiVersion`, not its items.
-            Self::Whole(Value::Object(fields)) => {
-                serializer.collect_map(fields.iter().filter(|(name, _)| *name != "kind" && *name != "apiVersion"))
-            }
+            Self::Whole(Value::Object(fields)) => serializer.collect_map(
+                fields
+                    .iter()
+                    .filter(|(name, _)| *name != "kind" && *name != "apiVersion"),
+            ),
             Self::Whole(other) => other.serialize(serializer),
         }
     }

@@ -12,7 +12,10 @@ pub(super) fn merge(target: &mut Value, patch: &Value) {
         if value.is_null() {
             map_of(target).remove(key);
         } else {
-            merge(map_of(target).entry(key.clone()).or_insert(Value::Null), value);
+            merge(
+                map_of(target).entry(key.clone()).or_insert(Value::Null),
+                value,
+            );
         }
     }
     map_of(target);
@@ -32,7 +35,12 @@ fn map_of(value: &mut Value) -> &mut Map<String, Value> {
 /// Returns the key by which Kubernetes merges this list, or `None` if it replaces the list.
 pub(super) fn merge_key(field: &str) -> Option<&'static str> {
     match field {
-        "containers" | "initContainers" | "ephemeralContainers" | "env" | "volumes" | "imagePullSecrets" => Some("name"),
+        "containers"
+        | "initContainers"
+        | "ephemeralContainers"
+        | "env"
+        | "volumes"
+        | "imagePullSecrets" => Some("name"),
         "volumeMounts" => Some("mountPath"),
         "ports" => Some("containerPort"),
         "conditions" => Some("type"),
@@ -48,20 +56,29 @@ pub(super) fn strategic(target: &mut Value, patch: &Value) {
         return;
     };
     if patch.get("$patch").and_then(Value::as_str) == Some("replace") {
-        *target = Value::Object(patch.iter().filter(|(key, _)| *key != "$patch").map(|(k, v)| (k.clone(), v.clone())).collect());
+        *target = Value::Object(
+            patch
+                .iter()
+                .filter(|(key, _)| *key != "$patch")
+                .map(|(k, v)| (k.clone(), v.clone()))
+                .collect(),
+        );
         return;
     }
-    for (key, value) in patch
-        .iter()
-        .filter(|(key, _)| !key.starts_with("$patch") && !key.starts_with("$setElementOrder") && !key.starts_with("$retainKeys"))
-    {
+    for (key, value) in patch.iter().filter(|(key, _)| {
+        !key.starts_with("$patch")
+            && !key.starts_with("$setElementOrder")
+            && !key.starts_with("$retainKeys")
+    }) {
         if value.is_null() {
             map_of(target).remove(key);
             continue;
         }
         let present = map_of(target).entry(key.clone()).or_insert(Value::Null);
         match (merge_key(key), present, value) {
-            (Some(by), Value::Array(present), Value::Array(entries)) if entries.iter().all(|e| e.get(by).is_some()) => {
+            (Some(by), Value::Array(present), Value::Array(entries))
+                if entries.iter().all(|e| e.get(by).is_some()) =>
+            {
                 merge_list(present, entries, by)
             }
             (_, present, value) => strategic(present, value),
@@ -100,12 +117,18 @@ pub(super) enum PatchError {
 
 /// JSON patch (RFC 6902). Nothing is changed when any operation fails.
 pub(super) fn json_patch(target: &mut Value, patch: &Value) -> Result<(), PatchError> {
-    let operations = patch.as_array().ok_or_else(|| PatchError::Malformed("a JSON patch is a list of operations".into()))?;
+    let operations = patch
+        .as_array()
+        .ok_or_else(|| PatchError::Malformed("a JSON patch is a list of operations".into()))?;
     let mut made = target.clone();
     for (index, operation) in operations.iter().enumerate() {
         apply(&mut made, operation).map_err(|error| match error {
-            PatchError::Malformed(why) => PatchError::Malformed(format!("operation {index}: {why}")),
-            PatchError::DoesNotApply(why) => PatchError::DoesNotApply(format!("operation {index}: {why}")),
+            PatchError::Malformed(why) => {
+                PatchError::Malformed(format!("operation {index}: {why}"))
+            }
+            PatchError::DoesNotApply(why) => {
+                PatchError::DoesNotApply(format!("operation {index}: {why}"))
+            }
         })?;
     }
     *target = made;
@@ -113,8 +136,18 @@ pub(super) fn json_patch(target: &mut Value, patch: &Value) -> Result<(), PatchE
 }
 
 fn apply(target: &mut Value, operation: &Value) -> Result<(), PatchError> {
-    let text = |key: &str| operation.get(key).and_then(Value::as_str).ok_or_else(|| PatchError::Malformed(format!("`{key}` is missing")));
-    let value = || operation.get("value").cloned().ok_or_else(|| PatchError::Malformed("`value` is missing".into()));
+    let text = |key: &str| {
+        operation
+            .get(key)
+            .and_then(Value::as_str)
+            .ok_or_else(|| PatchError::Malformed(format!("`{key}` is missing")))
+    };
+    let value = || {
+        operation
+            .get("value")
+            .cloned()
+            .ok_or_else(|| PatchError::Malformed("`value` is missing".into()))
+    };
     let path = text("path")?;
     let nowhere = |path: &str| PatchError::DoesNotApply(format!("{path} is missing"));
     match text("op")? {
@@ -128,7 +161,9 @@ fn apply(target: &mut Value, operation: &Value) -> Result<(), PatchError> {
         "move" => {
             let from = text("from")?;
             if path.starts_with(&format!("{from}/")) {
-                return Err(PatchError::DoesNotApply(format!("{from} cannot move into itself")));
+                return Err(PatchError::DoesNotApply(format!(
+                    "{from} cannot move into itself"
+                )));
             }
             let moved = remove(target, from).ok_or_else(|| nowhere(from))?;
             add(target, path, moved).ok_or_else(|| nowhere(path))
@@ -141,15 +176,26 @@ fn apply(target: &mut Value, operation: &Value) -> Result<(), PatchError> {
         "test" => {
             let wanted = value()?;
             let stored = target.pointer(path).ok_or_else(|| nowhere(path))?;
-            if *stored == wanted { Ok(()) } else { Err(PatchError::DoesNotApply(format!("testing value {path} failed"))) }
+            if *stored == wanted {
+                Ok(())
+            } else {
+                Err(PatchError::DoesNotApply(format!(
+                    "testing value {path} failed"
+                )))
+            }
         }
-        other => Err(PatchError::Malformed(format!("unknown operation `{other}`"))),
+        other => Err(PatchError::Malformed(format!(
+            "unknown operation `{other}`"
+        ))),
     }
 }
 
 fn parent<'a, 'p>(target: &'a mut Value, path: &'p str) -> Option<(&'a mut Value, String)> {
     let (parent, last): (&'p str, &'p str) = path.rsplit_once('/')?;
-    Some((target.pointer_mut(parent)?, last.replace("~1", "/").replace("~0", "~")))
+    Some((
+        target.pointer_mut(parent)?,
+        last.replace("~1", "/").replace("~0", "~"),
+    ))
 }
 
 fn add(target: &mut Value, path: &str, value: Value) -> Option<()> {
@@ -196,8 +242,14 @@ mod tests {
             &mut object,
             &json!({"containers": [{"name": "a", "image": "2", "args": ["z"]}, {"name": "b", "$patch": "delete"}, {"name": "c"}], "finalizers": ["g"]}),
         );
-        assert_eq!(object, json!({"containers": [{"name": "a", "image": "2", "args": ["z"]}, {"name": "c"}], "finalizers": ["g"]}));
-        merge(&mut object, &json!({"containers": [{"name": "only"}], "finalizers": null}));
+        assert_eq!(
+            object,
+            json!({"containers": [{"name": "a", "image": "2", "args": ["z"]}, {"name": "c"}], "finalizers": ["g"]})
+        );
+        merge(
+            &mut object,
+            &json!({"containers": [{"name": "only"}], "finalizers": null}),
+        );
         assert_eq!(object, json!({"containers": [{"name": "only"}]}));
     }
 
@@ -206,7 +258,10 @@ mod tests {
         let start = json!({"a": [1, 2], "b": {"c~d": 1}});
         let mut object = start.clone();
         let failing = json!([{"op": "add", "path": "/a/-", "value": 3}, {"op": "test", "path": "/b/c~0d", "value": 2}]);
-        assert!(matches!(json_patch(&mut object, &failing), Err(PatchError::DoesNotApply(_))));
+        assert!(matches!(
+            json_patch(&mut object, &failing),
+            Err(PatchError::DoesNotApply(_))
+        ));
         assert_eq!(object, start);
         let good = json!([
             {"op": "test", "path": "/b/c~0d", "value": 1}, {"op": "add", "path": "/a/0", "value": 0}, {"op": "remove", "path": "/a/2"},
@@ -214,11 +269,17 @@ mod tests {
         ]);
         json_patch(&mut object, &good).unwrap();
         assert_eq!(object, json!({"a": [0, 9], "d": [0, 9], "e": {"c~d": 1}}));
-        for (bad, malformed) in
-            [(json!({}), true), (json!([{"op": "fly", "path": ""}]), true), (json!([{"op": "remove", "path": "/x"}]), false)]
-        {
+        for (bad, malformed) in [
+            (json!({}), true),
+            (json!([{"op": "fly", "path": ""}]), true),
+            (json!([{"op": "remove", "path": "/x"}]), false),
+        ] {
             let error = json_patch(&mut object, &bad).unwrap_err();
-            assert_eq!(matches!(error, PatchError::Malformed(_)), malformed, "{bad}");
+            assert_eq!(
+                matches!(error, PatchError::Malformed(_)),
+                malformed,
+                "{bad}"
+            );
         }
     }
 }

@@ -30,44 +30,113 @@ pub(super) const RESOURCES: [Resource; 28] = [
     Resource::namespaced("apps", "v1", "daemonsets", "DaemonSet"),
     Resource::namespaced("batch", "v1", "jobs", "Job"),
     Resource::namespaced("batch", "v1", "cronjobs", "CronJob"),
-    Resource::namespaced("discovery.k8s.io", "v1", "endpointslices", "EndpointSlice").without_status(),
-    Resource::namespaced("networking.k8s.io", "v1", "networkpolicies", "NetworkPolicy").without_status(),
-    Resource::namespaced("autoscaling", "v2", "horizontalpodautoscalers", "HorizontalPodAutoscaler"),
-    Resource::namespaced("policy", "v1", "poddisruptionbudgets", "PodDisruptionBudget"),
-    Resource::of_cluster("scheduling.k8s.io", "v1", "priorityclasses", "PriorityClass").without_status(),
+    Resource::namespaced("discovery.k8s.io", "v1", "endpointslices", "EndpointSlice")
+        .without_status(),
+    Resource::namespaced(
+        "networking.k8s.io",
+        "v1",
+        "networkpolicies",
+        "NetworkPolicy",
+    )
+    .without_status(),
+    Resource::namespaced(
+        "autoscaling",
+        "v2",
+        "horizontalpodautoscalers",
+        "HorizontalPodAutoscaler",
+    ),
+    Resource::namespaced(
+        "policy",
+        "v1",
+        "poddisruptionbudgets",
+        "PodDisruptionBudget",
+    ),
+    Resource::of_cluster(
+        "scheduling.k8s.io",
+        "v1",
+        "priorityclasses",
+        "PriorityClass",
+    )
+    .without_status(),
     Resource::namespaced("cert-manager.io", "v1", "certificates", "Certificate"),
     Resource::namespaced("argoproj.io", "v1alpha1", "rollouts", "Rollout"),
-    Resource::of_cluster("admissionregistration.k8s.io", "v1", "validatingwebhookconfigurations", "ValidatingWebhookConfiguration")
-        .without_status(),
-    Resource::of_cluster("admissionregistration.k8s.io", "v1", "mutatingwebhookconfigurations", "MutatingWebhookConfiguration")
-        .without_status(),
+    Resource::of_cluster(
+        "admissionregistration.k8s.io",
+        "v1",
+        "validatingwebhookconfigurations",
+        "ValidatingWebhookConfiguration",
+    )
+    .without_status(),
+    Resource::of_cluster(
+        "admissionregistration.k8s.io",
+        "v1",
+        "mutatingwebhookconfigurations",
+        "MutatingWebhookConfiguration",
+    )
+    .without_status(),
     Resource::of_cluster("apiregistration.k8s.io", "v1", "apiservices", "APIService"),
     Resource::namespaced("", "v1", "limitranges", "LimitRange").without_status(),
     Resource::of_cluster("storage.k8s.io", "v1", "storageclasses", "StorageClass").without_status(),
-    Resource::namespaced("autoscaling.k8s.io", "v1", "verticalpodautoscalers", "VerticalPodAutoscaler"),
+    Resource::namespaced(
+        "autoscaling.k8s.io",
+        "v1",
+        "verticalpodautoscalers",
+        "VerticalPodAutoscaler",
+    ),
 ];
 
 impl Resource {
-    const fn namespaced(group: &'static str, version: &'static str, plural: &'static str, kind: &'static str) -> Self {
-        Self { group, version, plural, kind, namespaced: true, has_status: true }
+    const fn namespaced(
+        group: &'static str,
+        version: &'static str,
+        plural: &'static str,
+        kind: &'static str,
+    ) -> Self {
+        Self {
+            group,
+            version,
+            plural,
+            kind,
+            namespaced: true,
+            has_status: true,
+        }
     }
 
-    const fn of_cluster(group: &'static str, version: &'static str, plural: &'static str, kind: &'static str) -> Self {
-        Self { namespaced: false, ..Self::namespaced(group, version, plural, kind) }
+    const fn of_cluster(
+        group: &'static str,
+        version: &'static str,
+        plural: &'static str,
+        kind: &'static str,
+    ) -> Self {
+        Self {
+            namespaced: false,
+            ..Self::namespaced(group, version, plural, kind)
+        }
     }
 
     const fn without_status(self) -> Self {
-        Self { has_status: false, ..self }
+        Self {
+            has_status: false,
+            ..self
+        }
     }
 
     /// `apiVersion` of its objects.
     pub fn api_version(&self) -> String {
-        if self.group.is_empty() { self.version.to_owned() } else { format!("{}/{}", self.group, self.version) }
+        if self.group.is_empty() {
+            self.version.to_owned()
+        } else {
+            format!("{}/{}", self.group, self.version)
+        }
     }
 
     /// Returns the name used in messages, such as `deployments.apps`.
     pub fn qualified(&self) -> String {
-        if self.group.is_empty() { self.plural.to_owned() } else { format!("{}.{}", self.plural, self.group) }
+        if self.group.is_empty() {
+            self.plural.to_owned()
+        } else {
+            format!("{}.{}", self.plural, self.group)
+        }
     }
 }
 
@@ -122,10 +191,17 @@ impl ResourcePath {
             ["namespaces", name] => (None, "namespaces", Some(name), None),
             ["namespaces", namespace, plural] => (Some(namespace), plural, None, None),
             ["namespaces", namespace, plural, name] => (Some(namespace), plural, Some(name), None),
-            ["namespaces", namespace, plural, name, sub] => (Some(namespace), plural, Some(name), Some(Subresource::of(plural, sub)?)),
+            ["namespaces", namespace, plural, name, sub] => (
+                Some(namespace),
+                plural,
+                Some(name),
+                Some(Subresource::of(plural, sub)?),
+            ),
             _ => return None,
         };
-        let resource = RESOURCES.iter().find(|r| r.group == group && r.version == version && r.plural == plural)?;
+        let resource = RESOURCES
+            .iter()
+            .find(|r| r.group == group && r.version == version && r.plural == plural)?;
         (resource.namespaced || namespace.is_none()).then_some(())?;
         (namespace != Some("") && name != Some("")).then(|| Self {
             resource,
@@ -151,11 +227,26 @@ mod tests {
     #[test]
     fn parses_object_and_collection_paths() {
         let place = ResourcePath::of("/apis/apps/v1/namespaces/shop/deployments/cart").unwrap();
-        assert_eq!((place.resource.kind, place.namespace.as_deref(), place.name.as_deref()), ("Deployment", Some("shop"), Some("cart")));
+        assert_eq!(
+            (
+                place.resource.kind,
+                place.namespace.as_deref(),
+                place.name.as_deref()
+            ),
+            ("Deployment", Some("shop"), Some("cart"))
+        );
         assert_eq!(ResourcePath::of("/api/v1/pods").unwrap().namespace, None);
-        assert_eq!(ResourcePath::of("/api/v1/namespaces/shop/pods/a/eviction").unwrap().rule_name(), "pods/eviction");
+        assert_eq!(
+            ResourcePath::of("/api/v1/namespaces/shop/pods/a/eviction")
+                .unwrap()
+                .rule_name(),
+            "pods/eviction"
+        );
         let place = ResourcePath::of("/api/v1/namespaces/shop").unwrap();
-        assert_eq!((place.resource.kind, place.namespace, place.name.as_deref()), ("Namespace", None, Some("shop")));
+        assert_eq!(
+            (place.resource.kind, place.namespace, place.name.as_deref()),
+            ("Namespace", None, Some("shop"))
+        );
         for nothing in [
             "/",
             "/api/v1",

@@ -22,21 +22,31 @@ pub(super) struct Selector {
 impl Selector {
     /// Reads `labelSelector` and `fieldSelector`.
     pub fn parse(labels: Option<&str>, fields: Option<&str>) -> Result<Self, Status> {
-        let labels = split(labels.unwrap_or_default()).into_iter().map(|text| requirement(text.trim())).collect::<Result<_, _>>()?;
-        let fields = split(fields.unwrap_or_default()).into_iter().map(|text| field(text.trim())).collect::<Result<_, _>>()?;
+        let labels = split(labels.unwrap_or_default())
+            .into_iter()
+            .map(|text| requirement(text.trim()))
+            .collect::<Result<_, _>>()?;
+        let fields = split(fields.unwrap_or_default())
+            .into_iter()
+            .map(|text| field(text.trim()))
+            .collect::<Result<_, _>>()?;
         Ok(Self { labels, fields })
     }
 
     pub fn matches(&self, object: &Value) -> bool {
         let labels = &object["metadata"]["labels"];
         let value = |key: &str| labels.get(key).and_then(Value::as_str);
-        let one_of = |key: &str, wanted: &[String]| value(key).is_some_and(|value| wanted.iter().any(|w| w == value));
+        let one_of = |key: &str, wanted: &[String]| {
+            value(key).is_some_and(|value| wanted.iter().any(|w| w == value))
+        };
         self.labels.iter().all(|requirement| match requirement {
             Requirement::In(key, wanted) => one_of(key, wanted),
             Requirement::NotIn(key, unwanted) => !one_of(key, unwanted),
             Requirement::Exists(key) => value(key).is_some(),
             Requirement::Missing(key) => value(key).is_none(),
-        }) && self.fields.iter().all(|(field, wanted, equal)| (object.pointer(field).and_then(Value::as_str) == Some(wanted)) == *equal)
+        }) && self.fields.iter().all(|(field, wanted, equal)| {
+            (object.pointer(field).and_then(Value::as_str) == Some(wanted)) == *equal
+        })
     }
 }
 
@@ -63,11 +73,24 @@ fn split(text: &str) -> Vec<&str> {
 fn requirement(text: &str) -> Result<Requirement, Status> {
     let key = |key: &str| {
         let key = key.trim();
-        let plain = !key.is_empty() && key.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._/".contains(&b));
-        plain.then(|| key.to_owned()).ok_or_else(|| Status::bad_request(format!("unable to parse requirement: `{text}`")))
+        let plain = !key.is_empty()
+            && key
+                .bytes()
+                .all(|b| b.is_ascii_alphanumeric() || b"-._/".contains(&b));
+        plain
+            .then(|| key.to_owned())
+            .ok_or_else(|| Status::bad_request(format!("unable to parse requirement: `{text}`")))
     };
     let set = |values: &str| -> Option<Vec<String>> {
-        Some(values.trim().strip_prefix('(')?.strip_suffix(')')?.split(',').map(|v| v.trim().to_owned()).collect())
+        Some(
+            values
+                .trim()
+                .strip_prefix('(')?
+                .strip_suffix(')')?
+                .split(',')
+                .map(|v| v.trim().to_owned())
+                .collect(),
+        )
     };
     let bad = || Status::bad_request(format!("unable to parse requirement: `{text}`"));
     if let Some((name, values)) = text.split_once(" notin ") {
@@ -77,7 +100,10 @@ fn requirement(text: &str) -> Result<Requirement, Status> {
         return Ok(Requirement::In(key(name)?, set(values).ok_or_else(bad)?));
     }
     if let Some((name, value)) = text.split_once("!=") {
-        return Ok(Requirement::NotIn(key(name)?, vec![value.trim().to_owned()]));
+        return Ok(Requirement::NotIn(
+            key(name)?,
+            vec![value.trim().to_owned()],
+        ));
     }
     if let Some((name, value)) = text.split_once("==").or_else(|| text.split_once('=')) {
         return Ok(Requirement::In(key(name)?, vec![value.trim().to_owned()]));
@@ -104,7 +130,9 @@ fn field(text: &str) -> Result<(&'static str, String, bool), Status> {
         "metadata.namespace" => Ok(("/metadata/namespace", value.to_owned(), equal)),
         // A field of events.
         "type" => Ok(("/type", value.to_owned(), equal)),
-        other => Err(Status::bad_request(format!("field label not supported: {other}"))),
+        other => Err(Status::bad_request(format!(
+            "field label not supported: {other}"
+        ))),
     }
 }
 
@@ -116,15 +144,37 @@ mod tests {
     #[test]
     fn matches_labels_and_fields() {
         let object = json!({"metadata": {"name": "a", "namespace": "shop", "labels": {"app": "cart", "picket.dev/tier": "1"}}});
-        let selects = |labels: &str| Selector::parse(Some(labels), None).unwrap().matches(&object);
-        for yes in ["app=cart", "app==cart,picket.dev/tier", "app in (pay, cart)", "app notin (pay,db),!x", "app!=pay", ""] {
+        let selects = |labels: &str| {
+            Selector::parse(Some(labels), None)
+                .unwrap()
+                .matches(&object)
+        };
+        for yes in [
+            "app=cart",
+            "app==cart,picket.dev/tier",
+            "app in (pay, cart)",
+            "app notin (pay,db),!x",
+            "app!=pay",
+            "",
+        ] {
             assert!(selects(yes), "{yes}");
         }
-        for no in ["app=pay", "x", "!app", "app in (pay)", "app notin (cart)", "app!=cart"] {
+        for no in [
+            "app=pay",
+            "x",
+            "!app",
+            "app in (pay)",
+            "app notin (cart)",
+            "app!=cart",
+        ] {
             assert!(!selects(no), "{no}");
         }
         assert!(Selector::parse(Some("a b"), None).is_err());
-        assert!(Selector::parse(None, Some("metadata.name=a,metadata.namespace!=media")).unwrap().matches(&object));
+        assert!(
+            Selector::parse(None, Some("metadata.name=a,metadata.namespace!=media"))
+                .unwrap()
+                .matches(&object)
+        );
         assert!(Selector::parse(None, Some("status.phase=Running")).is_err());
     }
 }

@@ -27,7 +27,8 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Ignores poisoning: no request holds the lock across an await, and the store is consistent between its operations.
+    /// Ignores poisoning: no request holds the lock across an await, and the store is consistent
+    /// between its operations.
     pub fn lock(&self) -> MutexGuard<'_, SimCluster> {
         self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -37,14 +38,26 @@ impl Server {
 pub(super) type Parameters = HashMap<String, String>;
 
 /// The handler for all paths.
-pub(super) async fn serve(State(server): State<Server>, method: Method, uri: Uri, headers: HeaderMap, body: Bytes) -> Response {
+pub(super) async fn serve(
+    State(server): State<Server>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
     match answer(&server, &method, &uri, &headers, &body) {
         Ok(response) => response,
         Err(status) => status.into_response(),
     }
 }
 
-fn answer(server: &Server, method: &Method, uri: &Uri, headers: &HeaderMap, body: &[u8]) -> Result<Response, Status> {
+fn answer(
+    server: &Server,
+    method: &Method,
+    uri: &Uri,
+    headers: &HeaderMap,
+    body: &[u8],
+) -> Result<Response, Status> {
     let path = uri.path();
     if matches!(path, "/healthz" | "/livez" | "/readyz") {
         return Ok("ok".into_response());
@@ -53,8 +66,8 @@ fn answer(server: &Server, method: &Method, uri: &Uri, headers: &HeaderMap, body
     if server.faults.has_expired(headers) {
         return Err(Status::unauthorized());
     }
-    let Query(parameters) =
-        Query::<Parameters>::try_from_uri(uri).map_err(|e| Status::bad_request(format!("the query cannot be read: {e}")))?;
+    let Query(parameters) = Query::<Parameters>::try_from_uri(uri)
+        .map_err(|e| Status::bad_request(format!("the query cannot be read: {e}")))?;
     if path == "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" {
         if method != Method::POST {
             return Err(Status::method_not_allowed());
@@ -67,14 +80,21 @@ fn answer(server: &Server, method: &Method, uri: &Uri, headers: &HeaderMap, body
         return Ok(axum::Json(answer).into_response());
     }
     let place = ResourcePath::of(path).ok_or_else(Status::no_such_path)?;
-    let watches = matches!(parameters.get("watch").map(String::as_str), Some("true" | "1"));
+    let watches = matches!(
+        parameters.get("watch").map(String::as_str),
+        Some("true" | "1")
+    );
     let verb = match (method, &place.name) {
         (&Method::GET, Some(_)) if place.subresource != Some(Subresource::Eviction) => "get",
         (&Method::GET, None) if watches => "watch",
         (&Method::GET, None) => "list",
         (&Method::POST, Some(_)) if place.subresource == Some(Subresource::Eviction) => "create",
-        (_, Some(_)) if place.subresource == Some(Subresource::Eviction) => return Err(Status::method_not_allowed()),
-        (&Method::POST, None) if place.namespace.is_some() || !place.resource.namespaced => "create",
+        (_, Some(_)) if place.subresource == Some(Subresource::Eviction) => {
+            return Err(Status::method_not_allowed());
+        }
+        (&Method::POST, None) if place.namespace.is_some() || !place.resource.namespaced => {
+            "create"
+        }
         (&Method::PUT, Some(_)) => "update",
         (&Method::PATCH, Some(_)) => "patch",
         (&Method::DELETE, Some(_)) if place.subresource.is_none() => "delete",
@@ -88,7 +108,12 @@ fn answer(server: &Server, method: &Method, uri: &Uri, headers: &HeaderMap, body
         "list" => page::list(&server.lock().store, &place, &parameters, headers),
         "get" => get(&server.lock().store, &place, headers),
         _ => {
-            let write = Write { role, place: &place, dry_run: dry_run(&parameters)?, manager: manager(&parameters, headers) };
+            let write = Write {
+                role,
+                place: &place,
+                dry_run: dry_run(&parameters)?,
+                manager: manager(&parameters, headers),
+            };
             let mut cluster = server.lock();
             let store = &mut cluster.store;
             match verb {
@@ -103,21 +128,35 @@ fn answer(server: &Server, method: &Method, uri: &Uri, headers: &HeaderMap, body
 }
 
 fn parse(body: &[u8]) -> Result<Value, Status> {
-    serde_json::from_slice(body).map_err(|e| Status::bad_request(format!("the body is not JSON, which is all that this server reads: {e}")))
+    serde_json::from_slice(body).map_err(|e| {
+        Status::bad_request(format!(
+            "the body is not JSON, which is all that this server reads: {e}"
+        ))
+    })
 }
 
 /// Returns the `fieldManager` parameter, or else the client's name from its user agent.
 fn manager(parameters: &Parameters, headers: &HeaderMap) -> String {
-    let agent = headers.get(USER_AGENT).and_then(|value| value.to_str().ok()).unwrap_or("unknown");
-    let named = parameters.get("fieldManager").filter(|name| !name.is_empty());
-    named.map_or_else(|| agent.split('/').next().unwrap_or_default().to_owned(), Clone::clone)
+    let agent = headers
+        .get(USER_AGENT)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or("unknown");
+    let named = parameters
+        .get("fieldManager")
+        .filter(|name| !name.is_empty());
+    named.map_or_else(
+        || agent.split('/').next().unwrap_or_default().to_owned(),
+        Clone::clone,
+    )
 }
 
 fn dry_run(parameters: &Parameters) -> Result<bool, Status> {
     match parameters.get("dryRun").map(String::as_str) {
         None => Ok(false),
         Some("All") => Ok(true),
-        Some(other) => Err(Status::bad_request(format!("dryRun: Unsupported value: \"{other}\": supported values: \"All\""))),
+        Some(other) => Err(Status::bad_request(format!(
+            "dryRun: Unsupported value: \"{other}\": supported values: \"All\""
+        ))),
     }
 }
 
@@ -137,13 +176,24 @@ fn get(store: &ObjectStore, place: &ResourcePath, headers: &HeaderMap) -> Result
 }
 
 fn key(place: &ResourcePath) -> ObjectKey {
-    let (namespace, name) = (place.namespace.as_deref().unwrap_or_default(), place.name.as_deref().unwrap_or_default());
-    ObjectKey::new(&place.resource.api_version(), place.resource.kind, namespace, name)
+    let (namespace, name) = (
+        place.namespace.as_deref().unwrap_or_default(),
+        place.name.as_deref().unwrap_or_default(),
+    );
+    ObjectKey::new(
+        &place.resource.api_version(),
+        place.resource.kind,
+        namespace,
+        name,
+    )
 }
 
 fn get_object(store: &ObjectStore, place: &ResourcePath) -> Result<Value, Status> {
     let key = key(place);
-    store.get(&key).map(|object| (**object).clone()).ok_or_else(|| Status::not_found(place.resource, &key.name))
+    store
+        .get(&key)
+        .map(|object| (**object).clone())
+        .ok_or_else(|| Status::not_found(place.resource, &key.name))
 }
 
 /// One write request.
@@ -156,20 +206,37 @@ struct Write<'a> {
 
 impl Write<'_> {
     fn writer(&self) -> Writer<'_> {
-        Writer { manager: &self.manager, operation: Operation::Update }
+        Writer {
+            manager: &self.manager,
+            operation: Operation::Update,
+        }
     }
 
-    fn create(&self, store: &mut ObjectStore, mut object: Value, writer: Writer<'_>) -> Result<Response, Status> {
+    fn create(
+        &self,
+        store: &mut ObjectStore,
+        mut object: Value,
+        writer: Writer<'_>,
+    ) -> Result<Response, Status> {
         let name = self.set_identity(&mut object)?;
-        if object["metadata"]["resourceVersion"].as_str().is_some_and(|v| !v.is_empty()) {
-            return Err(Status::bad_request("resourceVersion should not be set on objects to be created"));
+        if object["metadata"]["resourceVersion"]
+            .as_str()
+            .is_some_and(|v| !v.is_empty())
+        {
+            return Err(Status::bad_request(
+                "resourceVersion should not be set on objects to be created",
+            ));
         }
         self.update_owners(writer, None, &mut object, None)?;
         let refused = |error| Status::from_store_error(self.place.resource, error);
         let checked = store.check_create(object.clone()).map_err(refused)?;
         validation::check(self.place.resource, &name, None, &object)?;
         self.admit(store, "CREATE", &name, None, Some(&object))?;
-        let made = if self.dry_run { checked } else { (*store.create(object).map_err(refused)?).clone() };
+        let made = if self.dry_run {
+            checked
+        } else {
+            (*store.create(object).map_err(refused)?).clone()
+        };
         Ok((StatusCode::CREATED, axum::Json(made)).into_response())
     }
 
@@ -182,8 +249,17 @@ impl Write<'_> {
         self.replace(store, &old, object, self.writer(), None)
     }
 
-    fn patch(&self, store: &mut ObjectStore, headers: &HeaderMap, parameters: &Parameters, body: &[u8]) -> Result<Response, Status> {
-        let content_type = headers.get(CONTENT_TYPE).and_then(|v| v.to_str().ok()).unwrap_or_default();
+    fn patch(
+        &self,
+        store: &mut ObjectStore,
+        headers: &HeaderMap,
+        parameters: &Parameters,
+        body: &[u8],
+    ) -> Result<Response, Status> {
+        let content_type = headers
+            .get(CONTENT_TYPE)
+            .and_then(|v| v.to_str().ok())
+            .unwrap_or_default();
         let content_type = content_type.split(';').next().unwrap_or_default().trim();
         if content_type == "application/apply-patch+yaml" {
             return self.apply(store, parameters, parse(body)?);
@@ -202,12 +278,16 @@ impl Write<'_> {
         };
         let change = parse(body)?;
         let old = get_object(store, self.place)?;
-        let mut new = if self.place.subresource.is_some() { scale::of(&old) } else { old.clone() };
+        let mut new = if self.place.subresource.is_some() {
+            scale::of(&old)
+        } else {
+            old.clone()
+        };
         apply(&mut new, &change).map_err(|error| match error {
             PatchError::Malformed(why) => Status::bad_request(why),
-            PatchError::DoesNotApply(why) => {
-                Status::unprocessable(format!("the server rejected our request due to an error in our request: {why}"))
-            }
+            PatchError::DoesNotApply(why) => Status::unprocessable(format!(
+                "the server rejected our request due to an error in our request: {why}"
+            )),
         })?;
         if self.place.subresource.is_some() {
             return self.rescale(store, &old, &new);
@@ -217,15 +297,30 @@ impl Write<'_> {
     }
 
     /// Runs admission on the `Scale` object and stores the change in the Deployment.
-    fn rescale(&self, store: &mut ObjectStore, old: &Value, written: &Value) -> Result<Response, Status> {
+    fn rescale(
+        &self,
+        store: &mut ObjectStore,
+        old: &Value,
+        written: &Value,
+    ) -> Result<Response, Status> {
         let resource = self.place.resource;
         let name = self.place.name.as_deref().unwrap_or_default();
         let new = scale::apply_to(old, written);
         let refused = |error| Status::from_store_error(resource, error);
         let checked = store.check_replace(new.clone()).map_err(refused)?;
         validation::check(resource, name, Some(old), &new)?;
-        self.admit(store, "UPDATE", name, Some(&scale::of(old)), Some(&scale::of(&new)))?;
-        let made = if self.dry_run { checked } else { (*store.replace(new).map_err(refused)?).clone() };
+        self.admit(
+            store,
+            "UPDATE",
+            name,
+            Some(&scale::of(old)),
+            Some(&scale::of(&new)),
+        )?;
+        let made = if self.dry_run {
+            checked
+        } else {
+            (*store.replace(new).map_err(refused)?).clone()
+        };
         Ok(axum::Json(scale::of(&made)).into_response())
     }
 
@@ -251,25 +346,53 @@ impl Write<'_> {
     ) -> Result<(), Status> {
         let namespace = self.namespace(store);
         let (user, place, namespace) = (self.role.user(), self.place, namespace.as_deref());
-        admission::admit(&admission::Review { user, operation, place, name, namespace, old, new })
+        admission::admit(&admission::Review {
+            user,
+            operation,
+            place,
+            name,
+            namespace,
+            old,
+            new,
+        })
     }
 
-    fn update_owners(&self, writer: Writer<'_>, old: Option<&Value>, new: &mut Value, applied: Option<&Value>) -> Result<(), Status> {
-        ownership::update_owners(writer, old, new, applied).map_err(|conflicts| Status::apply_conflict(self.place, &conflicts))
+    fn update_owners(
+        &self,
+        writer: Writer<'_>,
+        old: Option<&Value>,
+        new: &mut Value,
+        applied: Option<&Value>,
+    ) -> Result<(), Status> {
+        ownership::update_owners(writer, old, new, applied)
+            .map_err(|conflicts| Status::apply_conflict(self.place, &conflicts))
     }
 
     /// Handles server-side apply. Sets the given fields and keeps omitted ones.
-    fn apply(&self, store: &mut ObjectStore, parameters: &Parameters, mut object: Value) -> Result<Response, Status> {
+    fn apply(
+        &self,
+        store: &mut ObjectStore,
+        parameters: &Parameters,
+        mut object: Value,
+    ) -> Result<Response, Status> {
         if parameters.get("fieldManager").is_none_or(String::is_empty) {
             return Err(Status::bad_request(
-                "PatchOptions.meta.k8s.io \"\" is invalid: fieldManager: Required value: is required for apply patch",
+                "PatchOptions.meta.k8s.io \"\" is invalid: fieldManager: Required value: is \
+                 required for apply patch",
             ));
         }
         self.set_identity(&mut object)?;
         let force = parameters.get("force").is_some_and(|force| force == "true");
-        let writer = Writer { operation: Operation::Apply { force }, ..self.writer() };
+        let writer = Writer {
+            operation: Operation::Apply { force },
+            ..self.writer()
+        };
         let Ok(old) = get_object(store, self.place) else {
-            if !self.role.is_allowed("create", self.place.resource.group, self.place.resource.plural) {
+            if !self.role.is_allowed(
+                "create",
+                self.place.resource.group,
+                self.place.resource.plural,
+            ) {
                 return Err(Status::forbidden(self.role.user(), "create", self.place));
             }
             return self.create(store, object, writer);
@@ -305,47 +428,89 @@ impl Write<'_> {
         validation::check(resource, name, Some(old), &new)?;
         validation::check_growth(store, resource, name, old, &new)?;
         self.admit(store, "UPDATE", name, Some(old), Some(&new))?;
-        let made = if self.dry_run { checked } else { (*store.replace(new).map_err(refused)?).clone() };
+        let made = if self.dry_run {
+            checked
+        } else {
+            (*store.replace(new).map_err(refused)?).clone()
+        };
         Ok(axum::Json(made).into_response())
     }
 
     /// Returns the current state of the object's namespace.
     fn namespace(&self, store: &ObjectStore) -> Option<Arc<Value>> {
-        store.get(&ObjectKey::new("v1", "Namespace", "", self.place.namespace.as_deref()?)).cloned()
+        store
+            .get(&ObjectKey::new(
+                "v1",
+                "Namespace",
+                "",
+                self.place.namespace.as_deref()?,
+            ))
+            .cloned()
     }
 
     fn delete(&self, store: &mut ObjectStore, body: &[u8]) -> Result<Response, Status> {
-        let options = if body.is_empty() { Value::Null } else { parse(body)? };
+        let options = if body.is_empty() {
+            Value::Null
+        } else {
+            parse(body)?
+        };
         let old = get_object(store, self.place)?;
         let wanted = |field: &str| options["preconditions"][field].as_str();
         let stored = |field: &str| old["metadata"][field].as_str();
         for field in ["uid", "resourceVersion"] {
-            if let Some(requested) = wanted(field).filter(|requested| Some(*requested) != stored(field)) {
+            if let Some(requested) =
+                wanted(field).filter(|requested| Some(*requested) != stored(field))
+            {
                 let current = stored(field).unwrap_or_default().to_owned();
-                let conflict = crate::store::StoreError::Conflict { key: key(self.place), current, requested: requested.to_owned() };
+                let conflict = crate::store::StoreError::Conflict {
+                    key: key(self.place),
+                    current,
+                    requested: requested.to_owned(),
+                };
                 return Err(Status::from_store_error(self.place.resource, conflict));
             }
         }
-        self.admit(store, "DELETE", self.place.name.as_deref().unwrap_or_default(), Some(&old), None)?;
+        self.admit(
+            store,
+            "DELETE",
+            self.place.name.as_deref().unwrap_or_default(),
+            Some(&old),
+            None,
+        )?;
         if !self.dry_run {
-            store.delete(&key(self.place), None).map_err(|error| Status::from_store_error(self.place.resource, error))?;
+            store
+                .delete(&key(self.place), None)
+                .map_err(|error| Status::from_store_error(self.place.resource, error))?;
         }
-        let mut details = details(self.place.resource.group, self.place.resource.plural, self.place.name.as_deref());
+        let mut details = details(
+            self.place.resource.group,
+            self.place.resource.plural,
+            self.place.name.as_deref(),
+        );
         details["uid"] = old["metadata"]["uid"].clone();
         let done = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details});
         Ok(axum::Json(done).into_response())
     }
 
-    /// Sets the object's type, namespace and name from the path, and returns the name. Rejects an object that contradicts the path.
+    /// Sets the object's type, namespace and name from the path, and returns the name. Rejects an
+    /// object that contradicts the path.
     fn set_identity(&self, object: &mut Value) -> Result<String, Status> {
         let (resource, api_version) = (self.place.resource, self.place.resource.api_version());
-        if !object.is_object() || !(object["metadata"].is_object() || object["metadata"].is_null()) {
-            return Err(Status::bad_request("the body is not an object of Kubernetes"));
+        if !object.is_object() || !(object["metadata"].is_object() || object["metadata"].is_null())
+        {
+            return Err(Status::bad_request(
+                "the body is not an object of Kubernetes",
+            ));
         }
-        for (field, wanted) in [("kind", resource.kind), ("apiVersion", api_version.as_str())] {
+        for (field, wanted) in [
+            ("kind", resource.kind),
+            ("apiVersion", api_version.as_str()),
+        ] {
             match object[field].as_str() {
                 Some(requested) if requested != wanted => {
-                    return Err(Status::bad_request(format!("{field} in the body is {requested}, the path is of {wanted}")));
+                    return Err(Status::bad_request(format!(
+                        "{field} in the body is {requested}, the path is of {wanted}"
+                    )));
                 }
                 _ => object[field] = json!(wanted),
             }
@@ -354,22 +519,34 @@ impl Write<'_> {
         match object["metadata"]["namespace"].as_str() {
             Some(requested) if requested != namespace => {
                 return Err(Status::bad_request(format!(
-                    "the namespace of the provided object does not match the namespace sent on the request ({requested}, {namespace})"
+                    "the namespace of the provided object does not match the namespace sent on \
+                     the request ({requested}, {namespace})"
                 )));
             }
             _ if resource.namespaced => object["metadata"]["namespace"] = json!(namespace),
             _ => {}
         }
-        let requested = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+        let requested = object["metadata"]["name"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned();
         match &self.place.name {
             Some(name) if !requested.is_empty() && requested != *name => {
-                Err(Status::bad_request(format!("the name of the object ({requested}) does not match the name on the URL ({name})")))
+                Err(Status::bad_request(format!(
+                    "the name of the object ({requested}) does not match the name on the URL \
+                     ({name})"
+                )))
             }
             Some(name) => {
                 object["metadata"]["name"] = json!(name);
                 Ok(name.clone())
             }
-            None if requested.is_empty() => Err(Status::invalid(resource, "", "metadata.name", "Required value: name is required")),
+            None if requested.is_empty() => Err(Status::invalid(
+                resource,
+                "",
+                "metadata.name",
+                "Required value: name is required",
+            )),
             None => Ok(requested),
         }
     }

@@ -16,13 +16,26 @@ pub(super) struct Status {
 
 /// Returns the `details` of a status, omitting empty fields.
 pub(super) fn details(group: &str, kind: &str, name: Option<&str>) -> Value {
-    let fields = [("name", name.unwrap_or_default()), ("group", group), ("kind", kind)];
-    fields.into_iter().filter(|(_, text)| !text.is_empty()).map(|(field, text)| (field.to_owned(), json!(text))).collect()
+    let fields = [
+        ("name", name.unwrap_or_default()),
+        ("group", group),
+        ("kind", kind),
+    ];
+    fields
+        .into_iter()
+        .filter(|(_, text)| !text.is_empty())
+        .map(|(field, text)| (field.to_owned(), json!(text)))
+        .collect()
 }
 
 impl Status {
     fn new(code: u16, reason: &'static str, message: impl Into<String>) -> Self {
-        Self { code, reason, message: message.into(), details: None }
+        Self {
+            code,
+            reason,
+            message: message.into(),
+            details: None,
+        }
     }
 
     fn about(mut self, resource: &Resource, name: Option<&str>) -> Self {
@@ -39,28 +52,48 @@ impl Status {
     }
 
     pub fn no_such_path() -> Self {
-        Self::new(404, "NotFound", "the server could not find the requested resource")
+        Self::new(
+            404,
+            "NotFound",
+            "the server could not find the requested resource",
+        )
     }
 
     pub fn method_not_allowed() -> Self {
-        Self::new(405, "MethodNotAllowed", "the server does not allow this method on the requested resource")
+        Self::new(
+            405,
+            "MethodNotAllowed",
+            "the server does not allow this method on the requested resource",
+        )
     }
 
     pub fn media_type() -> Self {
-        let accepted = "application/json-patch+json, application/merge-patch+json, application/strategic-merge-patch+json, application/apply-patch+yaml";
+        let accepted = "application/json-patch+json, application/merge-patch+json, \
+                        application/strategic-merge-patch+json, application/apply-patch+yaml";
         Self::new(
             415,
             "UnsupportedMediaType",
-            format!("the body of the request was in an unknown format - accepted media types include: {accepted}"),
+            format!(
+                "the body of the request was in an unknown format - accepted media types include: \
+                 {accepted}"
+            ),
         )
     }
 
     pub fn forbidden(user: &str, verb: &str, place: &ResourcePath) -> Self {
         let (group, plural) = (place.resource.group, place.rule_name());
-        let scope = place.namespace.as_ref().map_or_else(|| "at the cluster scope".to_owned(), |n| format!("in the namespace \"{n}\""));
-        let name = place.name.as_ref().map(|name| format!(" \"{name}\"")).unwrap_or_default();
+        let scope = place.namespace.as_ref().map_or_else(
+            || "at the cluster scope".to_owned(),
+            |n| format!("in the namespace \"{n}\""),
+        );
+        let name = place
+            .name
+            .as_ref()
+            .map(|name| format!(" \"{name}\""))
+            .unwrap_or_default();
         let message = format!(
-            "{}{name} is forbidden: User \"{user}\" cannot {verb} resource \"{plural}\" in API group \"{group}\" {scope}",
+            "{}{name} is forbidden: User \"{user}\" cannot {verb} resource \"{plural}\" in API \
+             group \"{group}\" {scope}",
             place.resource.qualified()
         );
         Self::new(403, "Forbidden", message).about(place.resource, place.name.as_deref())
@@ -68,20 +101,45 @@ impl Status {
 
     /// 403 in the format of a built-in admission plugin.
     pub fn forbidden_because(resource: &Resource, name: &str, why: &str) -> Self {
-        Self::new(403, "Forbidden", format!("{} \"{name}\" is forbidden: {why}", resource.qualified())).about(resource, Some(name))
+        Self::new(
+            403,
+            "Forbidden",
+            format!("{} \"{name}\" is forbidden: {why}", resource.qualified()),
+        )
+        .about(resource, Some(name))
     }
 
     pub fn not_found(resource: &Resource, name: &str) -> Self {
-        Self::new(404, "NotFound", format!("{} \"{name}\" not found", resource.qualified())).about(resource, Some(name))
+        Self::new(
+            404,
+            "NotFound",
+            format!("{} \"{name}\" not found", resource.qualified()),
+        )
+        .about(resource, Some(name))
     }
 
     /// 422 with the field that is wrong.
     pub fn invalid(resource: &Resource, name: &str, field: &str, why: &str) -> Self {
-        let kind = if resource.group.is_empty() { resource.kind.to_owned() } else { format!("{}.{}", resource.kind, resource.group) };
-        let reason = if why.starts_with("Forbidden") { "FieldValueForbidden" } else { "FieldValueInvalid" };
+        let kind = if resource.group.is_empty() {
+            resource.kind.to_owned()
+        } else {
+            format!("{}.{}", resource.kind, resource.group)
+        };
+        let reason = if why.starts_with("Forbidden") {
+            "FieldValueForbidden"
+        } else {
+            "FieldValueInvalid"
+        };
         let mut about = details(resource.group, resource.kind, Some(name));
         about["causes"] = json!([{"reason": reason, "message": why, "field": field}]);
-        Self { details: Some(about), ..Self::new(422, "Invalid", format!("{kind} \"{name}\" is invalid: {field}: {why}")) }
+        Self {
+            details: Some(about),
+            ..Self::new(
+                422,
+                "Invalid",
+                format!("{kind} \"{name}\" is invalid: {field}: {why}"),
+            )
+        }
     }
 
     /// 422 without a field: a JSON patch that does not apply.
@@ -92,7 +150,8 @@ impl Status {
     /// 422 in the format of a ValidatingAdmissionPolicy.
     pub fn denied_by_policy(resource: &Resource, name: &str, policy: &str, why: &str) -> Self {
         let message = format!(
-            "{} \"{name}\" is forbidden: ValidatingAdmissionPolicy '{policy}' with binding '{policy}' denied request: {why}",
+            "{} \"{name}\" is forbidden: ValidatingAdmissionPolicy '{policy}' with binding \
+             '{policy}' denied request: {why}",
             resource.qualified()
         );
         let mut status = Self::new(422, "Invalid", message).about(resource, Some(name));
@@ -109,7 +168,8 @@ impl Status {
     /// 429 for an eviction that a budget forbids. It has a cause but no `retryAfterSeconds`.
     pub fn disruption_budget(place: &ResourcePath, cause: &str) -> Self {
         let message = "Cannot evict pod as it would violate the pod's disruption budget.";
-        let mut status = Self::new(429, "TooManyRequests", message).about(place.resource, place.name.as_deref());
+        let mut status =
+            Self::new(429, "TooManyRequests", message).about(place.resource, place.name.as_deref());
         if let Some(details) = &mut status.details {
             details["causes"] = json!([{"reason": "DisruptionBudget", "message": cause}]);
         }
@@ -125,8 +185,13 @@ impl Status {
         let causes = conflicts.iter().map(
             |(manager, field)| json!({"reason": "FieldManagerConflict", "message": format!("conflict with \"{manager}\""), "field": field}),
         );
-        let message = format!("Apply failed with {} conflict: conflicts with \"{}\"", conflicts.len(), conflicts[0].0);
-        let mut status = Self::new(409, "Conflict", message).about(place.resource, place.name.as_deref());
+        let message = format!(
+            "Apply failed with {} conflict: conflicts with \"{}\"",
+            conflicts.len(),
+            conflicts[0].0
+        );
+        let mut status =
+            Self::new(409, "Conflict", message).about(place.resource, place.name.as_deref());
         if let Some(details) = &mut status.details {
             details["causes"] = causes.collect();
         }
@@ -137,14 +202,18 @@ impl Status {
         let qualified = resource.qualified();
         match error {
             StoreError::NotFound(key) => Self::not_found(resource, &key.name),
-            StoreError::AlreadyExists(key) => {
-                Self::new(409, "AlreadyExists", format!("{qualified} \"{}\" already exists", key.name)).about(resource, Some(&key.name))
-            }
+            StoreError::AlreadyExists(key) => Self::new(
+                409,
+                "AlreadyExists",
+                format!("{qualified} \"{}\" already exists", key.name),
+            )
+            .about(resource, Some(&key.name)),
             StoreError::Conflict { key, .. } => Self::new(
                 409,
                 "Conflict",
                 format!(
-                    "Operation cannot be fulfilled on {qualified} \"{}\": the object has been modified; please apply your changes to the latest version and try again",
+                    "Operation cannot be fulfilled on {qualified} \"{}\": the object has been \
+                     modified; please apply your changes to the latest version and try again",
                     key.name
                 ),
             )

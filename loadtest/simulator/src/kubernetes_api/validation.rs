@@ -1,4 +1,5 @@
-//! Validates the kinds of objects that Picket changes. A wrong type gives 400, and a wrong value gives 422.
+//! Validates the kinds of objects that Picket changes. A wrong type gives 400, and a wrong value
+//! gives 422.
 
 use super::resource::Resource;
 use super::status::Status;
@@ -10,25 +11,48 @@ use serde_json::Value;
 const ANNOTATIONS_BYTES_MAX: usize = 262_144;
 
 /// Validates an object before it is stored. `old` is the current version.
-pub(super) fn check(resource: &Resource, name: &str, old: Option<&Value>, new: &Value) -> Result<(), Status> {
+pub(super) fn check(
+    resource: &Resource,
+    name: &str,
+    old: Option<&Value>,
+    new: &Value,
+) -> Result<(), Status> {
     for field in ["labels", "annotations"] {
         let entries = &new["metadata"][field];
-        let texts = entries.is_null() || entries.as_object().is_some_and(|map| map.values().all(Value::is_string));
+        let texts = entries.is_null()
+            || entries
+                .as_object()
+                .is_some_and(|map| map.values().all(Value::is_string));
         if !texts {
-            return Err(Status::bad_request(format!("metadata.{field} holds something that is not text")));
+            return Err(Status::bad_request(format!(
+                "metadata.{field} holds something that is not text"
+            )));
         }
     }
-    let annotations = new["metadata"]["annotations"].as_object().into_iter().flatten();
-    if annotations.map(|(key, value)| key.len() + value.as_str().map_or(0, str::len)).sum::<usize>() > ANNOTATIONS_BYTES_MAX {
+    let annotations = new["metadata"]["annotations"]
+        .as_object()
+        .into_iter()
+        .flatten();
+    if annotations
+        .map(|(key, value)| key.len() + value.as_str().map_or(0, str::len))
+        .sum::<usize>()
+        > ANNOTATIONS_BYTES_MAX
+    {
         let why = format!("Too long: may not be more than {ANNOTATIONS_BYTES_MAX} bytes");
-        return Err(Status::invalid(resource, name, "metadata.annotations", &why));
+        return Err(Status::invalid(
+            resource,
+            name,
+            "metadata.annotations",
+            &why,
+        ));
     }
     if !is_name(name) {
         return Err(Status::invalid(
             resource,
             name,
             "metadata.name",
-            "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.'",
+            "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, \
+             '-' or '.'",
         ));
     }
     let invalid = |field: &str, why: &str| Err(Status::invalid(resource, name, field, why));
@@ -36,7 +60,9 @@ pub(super) fn check(resource: &Resource, name: &str, old: Option<&Value>, new: &
         "Deployment" => deployment(&invalid, old, new),
         "StatefulSet" => stateful_set(&invalid, old, new),
         "PersistentVolumeClaim" => claim(&invalid, old, new),
-        "Secret" if old.is_some_and(|old| old["type"] != new["type"]) => invalid("type", "field is immutable"),
+        "Secret" if old.is_some_and(|old| old["type"] != new["type"]) => {
+            invalid("type", "field is immutable")
+        }
         "NetworkPolicy" => policy(&invalid, new),
         "HorizontalPodAutoscaler" => autoscaler(&invalid, new),
         _ => Ok(()),
@@ -49,15 +75,25 @@ fn is_name(name: &str) -> bool {
     bytes.len() <= 253
         && ends(bytes.first())
         && ends(bytes.last())
-        && bytes.iter().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || *b == b'-' || *b == b'.')
+        && bytes
+            .iter()
+            .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || *b == b'-' || *b == b'.')
 }
 
-fn deployment(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, old: Option<&Value>, new: &Value) -> Result<(), Status> {
+fn deployment(
+    invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
+    old: Option<&Value>,
+    new: &Value,
+) -> Result<(), Status> {
     let spec = &new["spec"];
     match &spec["replicas"] {
         Value::Null => {}
-        Value::Number(n) if n.as_i64().is_none() => return Err(Status::bad_request("spec.replicas is not a whole number")),
-        Value::Number(n) if n.as_i64().is_some_and(|n| n < 0) => return invalid("spec.replicas", "must be greater than or equal to 0"),
+        Value::Number(n) if n.as_i64().is_none() => {
+            return Err(Status::bad_request("spec.replicas is not a whole number"));
+        }
+        Value::Number(n) if n.as_i64().is_some_and(|n| n < 0) => {
+            return invalid("spec.replicas", "must be greater than or equal to 0");
+        }
         Value::Number(_) => {}
         _ => return Err(Status::bad_request("spec.replicas is not a number")),
     }
@@ -66,11 +102,21 @@ fn deployment(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, old: Option<&V
         return invalid("spec.selector", "Required value");
     }
     if old.is_some_and(|old| old["spec"]["selector"] != spec["selector"]) {
-        return invalid("spec.selector", &format!("Invalid value: {}: field is immutable", spec["selector"]));
+        return invalid(
+            "spec.selector",
+            &format!("Invalid value: {}: field is immutable", spec["selector"]),
+        );
     }
     let labels = &spec["template"]["metadata"]["labels"];
-    if selector.is_some_and(|selector| selector.iter().any(|(key, value)| labels.get(key) != Some(value))) {
-        return invalid("spec.template.metadata.labels", "`selector` does not match template `labels`");
+    if selector.is_some_and(|selector| {
+        selector
+            .iter()
+            .any(|(key, value)| labels.get(key) != Some(value))
+    }) {
+        return invalid(
+            "spec.template.metadata.labels",
+            "`selector` does not match template `labels`",
+        );
     }
     let containers = spec["template"]["spec"]["containers"].as_array();
     if containers.is_none_or(Vec::is_empty) {
@@ -86,7 +132,11 @@ fn deployment(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, old: Option<&V
     Ok(())
 }
 
-fn stateful_set(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, old: Option<&Value>, new: &Value) -> Result<(), Status> {
+fn stateful_set(
+    invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
+    old: Option<&Value>,
+    new: &Value,
+) -> Result<(), Status> {
     const MAY_CHANGE: [&str; 7] = [
         "replicas",
         "ordinals",
@@ -108,17 +158,33 @@ fn stateful_set(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, old: Option<
     }
     let (last, first) = MAY_CHANGE.split_last().unwrap_or((&"", &[]));
     let first: Vec<_> = first.iter().map(|field| format!("'{field}'")).collect();
-    let why = format!("updates to statefulset spec for fields other than {} and '{last}' are forbidden", first.join(", "));
+    let why = format!(
+        "updates to statefulset spec for fields other than {} and '{last}' are forbidden",
+        first.join(", ")
+    );
     invalid("spec", &format!("Forbidden: {why}"))
 }
 
-fn resources(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, at: &str, resources: &Value) -> Result<(), Status> {
+fn resources(
+    invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
+    at: &str,
+    resources: &Value,
+) -> Result<(), Status> {
     let amount = |part: &str, name: &str| quantity::of(&resources[part][name]);
     for part in ["requests", "limits"] {
         for (name, _) in resources[part].as_object().into_iter().flatten() {
             match amount(part, name) {
-                None => return Err(Status::bad_request(format!("{at}.{part}.{name} is no quantity"))),
-                Some(value) if value < 0.0 => return invalid(&format!("{at}.{part}.{name}"), "must be greater than or equal to 0"),
+                None => {
+                    return Err(Status::bad_request(format!(
+                        "{at}.{part}.{name} is no quantity"
+                    )));
+                }
+                Some(value) if value < 0.0 => {
+                    return invalid(
+                        &format!("{at}.{part}.{name}"),
+                        "must be greater than or equal to 0",
+                    );
+                }
                 Some(_) => {}
             }
         }
@@ -127,23 +193,36 @@ fn resources(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, at: &str, resou
         if let (Some(request), Some(limit)) = (amount("requests", name), amount("limits", name))
             && request > limit
         {
-            return invalid(&format!("{at}.requests"), &format!("must be less than or equal to {name} limit"));
+            return invalid(
+                &format!("{at}.requests"),
+                &format!("must be less than or equal to {name} limit"),
+            );
         }
     }
     Ok(())
 }
 
-fn claim(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, old: Option<&Value>, new: &Value) -> Result<(), Status> {
+fn claim(
+    invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
+    old: Option<&Value>,
+    new: &Value,
+) -> Result<(), Status> {
     let size = |claim: &Value| quantity::of(&claim["spec"]["resources"]["requests"]["storage"]);
     let Some(wanted) = size(new) else {
         return invalid("spec.resources.requests.storage", "Required value");
     };
     if wanted <= 0.0 {
-        return invalid("spec.resources.requests.storage", "must be greater than zero");
+        return invalid(
+            "spec.resources.requests.storage",
+            "must be greater than zero",
+        );
     }
     let Some(old) = old else { return Ok(()) };
     if size(old).is_some_and(|stored| wanted < stored) {
-        return invalid("spec.resources.requests.storage", "field can not be less than previous value");
+        return invalid(
+            "spec.resources.requests.storage",
+            "field can not be less than previous value",
+        );
     }
     let rest = |claim: &Value| {
         let mut spec = claim["spec"].clone();
@@ -156,34 +235,62 @@ fn claim(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, old: Option<&Value>
     if rest(old) != rest(new) || (!is_bound && size(old) != Some(wanted)) {
         return invalid(
             "spec",
-            "Forbidden: spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims",
+            "Forbidden: spec is immutable after creation except resources.requests and \
+             volumeAttributesClassName for bound claims",
         );
     }
     Ok(())
 }
 
 /// Checks that the storage class allows a volume to grow. An unknown class allows it.
-pub(super) fn check_growth(store: &ObjectStore, resource: &Resource, name: &str, old: &Value, new: &Value) -> Result<(), Status> {
+pub(super) fn check_growth(
+    store: &ObjectStore,
+    resource: &Resource,
+    name: &str,
+    old: &Value,
+    new: &Value,
+) -> Result<(), Status> {
     let size = |claim: &Value| claim.pointer("/spec/resources/requests/storage").cloned();
     if resource.kind != "PersistentVolumeClaim" || size(old) == size(new) {
         return Ok(());
     }
-    let class = new["spec"]["storageClassName"]
-        .as_str()
-        .and_then(|class| store.get(&ObjectKey::new("storage.k8s.io/v1", "StorageClass", "", class)));
+    let class = new["spec"]["storageClassName"].as_str().and_then(|class| {
+        store.get(&ObjectKey::new(
+            "storage.k8s.io/v1",
+            "StorageClass",
+            "",
+            class,
+        ))
+    });
     if class.is_none_or(|class| class["allowVolumeExpansion"] == true) {
         return Ok(());
     }
-    let why = "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
+    let why = "only dynamically provisioned pvc can be resized and the storageclass that \
+               provisions the pvc must support resize";
     Err(Status::forbidden_because(resource, name, why))
 }
 
-fn autoscaler(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, new: &Value) -> Result<(), Status> {
-    let (min, max) = (new["spec"]["minReplicas"].as_i64().unwrap_or(1), new["spec"]["maxReplicas"].as_i64().unwrap_or(0));
+fn autoscaler(
+    invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
+    new: &Value,
+) -> Result<(), Status> {
+    let (min, max) = (
+        new["spec"]["minReplicas"].as_i64().unwrap_or(1),
+        new["spec"]["maxReplicas"].as_i64().unwrap_or(0),
+    );
     match () {
-        () if min < 1 => invalid("spec.minReplicas", &format!("Invalid value: {min}: must be greater than or equal to 1")),
-        () if max < 1 => invalid("spec.maxReplicas", &format!("Invalid value: {max}: must be greater than 0")),
-        () if max < min => invalid("spec.maxReplicas", &format!("Invalid value: {max}: must be greater than or equal to `minReplicas`")),
+        () if min < 1 => invalid(
+            "spec.minReplicas",
+            &format!("Invalid value: {min}: must be greater than or equal to 1"),
+        ),
+        () if max < 1 => invalid(
+            "spec.maxReplicas",
+            &format!("Invalid value: {max}: must be greater than 0"),
+        ),
+        () if max < min => invalid(
+            "spec.maxReplicas",
+            &format!("Invalid value: {max}: must be greater than or equal to `minReplicas`"),
+        ),
         () => Ok(()),
     }
 }
@@ -195,7 +302,10 @@ fn policy(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, new: &Value) -> Re
     }
     let types = spec["policyTypes"].as_array();
     if types.is_some_and(|types| types.iter().any(|t| t != "Ingress" && t != "Egress")) {
-        return invalid("spec.policyTypes", "supported values: \"Ingress\", \"Egress\"");
+        return invalid(
+            "spec.policyTypes",
+            "supported values: \"Ingress\", \"Egress\"",
+        );
     }
     Ok(())
 }

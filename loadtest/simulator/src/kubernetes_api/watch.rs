@@ -1,4 +1,5 @@
-//! Serves watches as one JSON line per change. A watch ends when the client disconnects, it times out, or its resource version expires.
+//! Serves watches as one JSON line per change. A watch ends when the client disconnects, it times
+//! out, or its resource version expires.
 
 use super::page;
 use super::resource::ResourcePath;
@@ -40,13 +41,27 @@ struct Watch {
     only_metadata: bool,
 }
 
-pub(super) fn start(server: &Server, place: &ResourcePath, parameters: &Parameters, headers: &HeaderMap) -> Result<Response, Status> {
+pub(super) fn start(
+    server: &Server,
+    place: &ResourcePath,
+    parameters: &Parameters,
+    headers: &HeaderMap,
+) -> Result<Response, Status> {
     let number = |key: &str| match parameters.get(key).map(String::as_str) {
         None | Some("") => Ok(None),
-        Some(text) => text.parse::<u64>().map(Some).map_err(|_| Status::bad_request(format!("{key}: Invalid value: \"{text}\""))),
+        Some(text) => text
+            .parse::<u64>()
+            .map(Some)
+            .map_err(|_| Status::bad_request(format!("{key}: Invalid value: \"{text}\""))),
     };
-    let (from, timeout_s) = (number("resourceVersion")?.unwrap_or(0), number("timeoutSeconds")?.unwrap_or(TIMEOUT_S));
-    let wants_bookmarks = matches!(parameters.get("allowWatchBookmarks").map(String::as_str), Some("true" | "1"));
+    let (from, timeout_s) = (
+        number("resourceVersion")?.unwrap_or(0),
+        number("timeoutSeconds")?.unwrap_or(TIMEOUT_S),
+    );
+    let wants_bookmarks = matches!(
+        parameters.get("allowWatchBookmarks").map(String::as_str),
+        Some("true" | "1")
+    );
     let ends_at = Instant::now() + Duration::from_secs(timeout_s.min(TIMEOUT_S));
     let cluster = server.lock();
     let store = &cluster.store;
@@ -83,7 +98,9 @@ pub(super) fn start(server: &Server, place: &ResourcePath, parameters: &Paramete
         let line = watch.next().await?;
         Some((Ok::<_, Infallible>(line), watch))
     });
-    let response = Response::builder().header("content-type", "application/json").body(Body::from_stream(stream));
+    let response = Response::builder()
+        .header("content-type", "application/json")
+        .body(Body::from_stream(stream));
     response.map_err(|e| Status::bad_request(e.to_string()))
 }
 
@@ -99,13 +116,16 @@ impl Watch {
             if self.ended {
                 return None;
             }
-            // Clear the notification before reading the store, so that a concurrent change wakes the watch again.
+            // Clear the notification before reading the store, so that a concurrent change wakes
+            // the watch again.
             self.changed.borrow_and_update();
             self.read_changes();
             if !self.lines.is_empty() {
                 continue;
             }
-            let until = self.bookmark_at.map_or(self.ends_at, |at| at.min(self.ends_at));
+            let until = self
+                .bookmark_at
+                .map_or(self.ends_at, |at| at.min(self.ends_at));
             match tokio::time::timeout_at(until, self.changed.changed()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => self.ended = true, // The cluster is gone.
@@ -121,13 +141,16 @@ impl Watch {
             return;
         }
         self.bookmark_at = Some(next_bookmark(self.ends_at));
-        let last_version =
-            json!({"kind": self.kind, "apiVersion": self.api_version, "metadata": {"resourceVersion": self.last_version.to_string()}});
+        let last_version = json!({"kind": self.kind, "apiVersion": self.api_version, "metadata": {"resourceVersion": self.last_version.to_string()}});
         self.lines.push_back(line("BOOKMARK", &last_version));
     }
 
     fn queue_event(&mut self, event_type: &str, object: &Value) {
-        self.lines.push_back(if self.only_metadata { line(event_type, &page::metadata_of(object)) } else { line(event_type, object) });
+        self.lines.push_back(if self.only_metadata {
+            line(event_type, &page::metadata_of(object))
+        } else {
+            line(event_type, object)
+        });
     }
 
     fn read_changes(&mut self) {
@@ -140,7 +163,8 @@ impl Watch {
                 }
             }
             Err(error) => {
-                self.lines.push_back(line("ERROR", &Status::expired(error.to_string()).body()));
+                self.lines
+                    .push_back(line("ERROR", &Status::expired(error.to_string()).body()));
                 self.ended = true;
             }
         }
@@ -148,15 +172,21 @@ impl Watch {
 
     fn process_change(&mut self, event: &StoreEvent) {
         let key = &event.key;
-        if key.api_version != self.api_version || key.kind != self.kind || self.namespace.as_ref().is_some_and(|n| *n != key.namespace) {
+        if key.api_version != self.api_version
+            || key.kind != self.kind
+            || self.namespace.as_ref().is_some_and(|n| *n != key.namespace)
+        {
             return;
         }
         let matches = self.selector.matches(&event.object);
         let was = self.matched.get(key).copied();
         let event_type = match (event.change, matches, was) {
-            (ChangeType::Deleted, _, Some(false)) | (ChangeType::Added, false, _) | (_, false, Some(false)) => None,
+            (ChangeType::Deleted, _, Some(false))
+            | (ChangeType::Added, false, _)
+            | (_, false, Some(false)) => None,
             (ChangeType::Deleted, ..) => Some("DELETED"),
-            // The object does not match now and may have matched before the watch began. Clients ignore deletions of unknown objects.
+            // The object does not match now and may have matched before the watch began. Clients
+            // ignore deletions of unknown objects.
             (ChangeType::Modified, false, _) => Some("DELETED"),
             (ChangeType::Modified, true, Some(false)) => Some("ADDED"),
             (change, true, _) => Some(change.as_str()),
@@ -172,10 +202,14 @@ impl Watch {
     }
 }
 
-/// Returns the earlier of one minute from now and shortly before the end. After the last bookmark, returns the end of the watch.
+/// Returns the earlier of one minute from now and shortly before the end. After the last bookmark,
+/// returns the end of the watch.
 fn next_bookmark(ends_at: Instant) -> Instant {
     let now = Instant::now();
-    let last = ends_at.checked_sub(BOOKMARK_BEFORE_END).filter(|last| *last > now).unwrap_or(ends_at);
+    let last = ends_at
+        .checked_sub(BOOKMARK_BEFORE_END)
+        .filter(|last| *last > now)
+        .unwrap_or(ends_at);
     last.min(now + BOOKMARK_EVERY)
 }
 

@@ -1,4 +1,5 @@
-//! The `earn` scenario: a stream of incidents for each agent over shortened days. Operators repair the faults, because Picket does not act in Observe.
+//! The `earn` scenario: a stream of incidents for each agent over shortened days. Operators repair
+//! the faults, because Picket does not act in Observe.
 
 use super::{FaultPlanner, OVERLAP_S, ROUTINE, TAIL_S, TRAPS, UNCATALOGUED, candidates, choose};
 use crate::faults::FaultKind;
@@ -16,9 +17,11 @@ const SRE_EVERY_S: f64 = 32.0;
 const SECOPS_EVERY_S: f64 = 32.0;
 /// A person repairs a fault this long after its onset, unless picket does.
 const REPAIRED_AFTER_S: (f64, f64) = (55.0, 80.0);
-/// Duration of the initial waste. It is slightly longer than the five minutes of data that rightsizing needs.
+/// Duration of the initial waste. It is slightly longer than the five minutes of data that
+/// rightsizing needs.
 const FIRST_WASTE_S: f64 = 400.0;
-/// Duration of recurring waste, and of the pause after it. This leaves time for a rollout and for the incident to resolve.
+/// Duration of recurring waste, and of the pause after it. This leaves time for a rollout and for
+/// the incident to resolve.
 const WASTE_S: (f64, f64) = (66.0, 62.0);
 /// Minimum time between the onsets of two faults on one service.
 const COOLDOWN_S: f64 = 150.0;
@@ -41,14 +44,23 @@ impl FaultPlanner {
     }
 
     fn plan_manual_repair(&mut self) {
-        let after_s = self.rng.random_range(REPAIRED_AFTER_S.0..REPAIRED_AFTER_S.1);
-        if let Some(plan) = self.plans.last_mut().filter(|plan| !plan.kind.ends_by_itself()) {
+        let after_s = self
+            .rng
+            .random_range(REPAIRED_AFTER_S.0..REPAIRED_AFTER_S.1);
+        if let Some(plan) = self
+            .plans
+            .last_mut()
+            .filter(|plan| !plan.kind.ends_by_itself())
+        {
             plan.natural_s = after_s;
         }
     }
 
     fn sre_faults(&mut self, cluster: &ClusterName, from_s: f64, end_s: f64) {
-        let kinds: Vec<_> = ROUTINE.into_iter().filter(|kind| kind.agent() == AgentKind::Sre).collect();
+        let kinds: Vec<_> = ROUTINE
+            .into_iter()
+            .filter(|kind| kind.agent() == AgentKind::Sre)
+            .collect();
         let mut used: Vec<(String, f64)> = Vec::new();
         let mut onset_s = from_s;
         while onset_s < end_s {
@@ -56,16 +68,27 @@ impl FaultPlanner {
                 let dice: f64 = self.rng.random_range(0.0..1.0);
                 let kind = match dice {
                     d if d < ROUTINE_SHARE => kinds[self.rng.random_range(0..kinds.len())],
-                    d if d < ROUTINE_SHARE + UNCATALOGUED_SHARE => UNCATALOGUED[self.rng.random_range(0..UNCATALOGUED.len())],
+                    d if d < ROUTINE_SHARE + UNCATALOGUED_SHARE => {
+                        UNCATALOGUED[self.rng.random_range(0..UNCATALOGUED.len())]
+                    }
                     _ => TRAPS[self.rng.random_range(0..TRAPS.len())],
                 };
                 let at_s = (onset_s + self.rng.random_range(0.0..0.25) * SRE_EVERY_S).round();
                 used.retain(|(_, at)| at_s - at < COOLDOWN_S);
-                // Avoid the wasteful services. They are rolled out repeatedly, so a fault there would be blamed on a rollout.
-                let wasteful = candidates(FaultKind::OverRequested).iter().chain(candidates(FaultKind::IdleService));
-                let all: Vec<_> = used.iter().cloned().chain(wasteful.map(|name| ((*name).to_owned(), at_s))).collect();
+                // Avoid the wasteful services. They are rolled out repeatedly, so a fault there
+                // would be blamed on a rollout.
+                let wasteful = candidates(FaultKind::OverRequested)
+                    .iter()
+                    .chain(candidates(FaultKind::IdleService));
+                let all: Vec<_> = used
+                    .iter()
+                    .cloned()
+                    .chain(wasteful.map(|name| ((*name).to_owned(), at_s)))
+                    .collect();
                 let service = choose(&mut self.rng, kind, at_s, &all);
-                if all.iter().any(|(other, _)| *other == service) || self.node_would_hide(kind, cluster, &service, at_s) {
+                if all.iter().any(|(other, _)| *other == service)
+                    || self.node_would_hide(kind, cluster, &service, at_s)
+                {
                     continue;
                 }
                 used.push((service.clone(), at_s));
@@ -77,23 +100,48 @@ impl FaultPlanner {
         }
     }
 
-    /// Returns true if a slow node would overlap with a fault on a service with a volume, which makes the two indistinguishable.
-    fn node_would_hide(&self, kind: FaultKind, cluster: &ClusterName, service: &str, onset_s: f64) -> bool {
-        let with_volume = |name: &str| crate::topology::services().iter().any(|s| s.name == name && s.volume_gib > 0);
+    /// Returns true if a slow node would overlap with a fault on a service with a volume, which
+    /// makes the two indistinguishable.
+    fn node_would_hide(
+        &self,
+        kind: FaultKind,
+        cluster: &ClusterName,
+        service: &str,
+        onset_s: f64,
+    ) -> bool {
+        let with_volume = |name: &str| {
+            crate::topology::services()
+                .iter()
+                .any(|s| s.name == name && s.volume_gib > 0)
+        };
         let node = |kind: FaultKind| kind == FaultKind::NodeTrouble;
         self.plans
             .iter()
-            .filter(|p| &p.cluster == cluster && (p.onset_s - onset_s).abs() < OVERLAP_S && p.kind.harms())
-            .any(|p| (node(kind) && with_volume(&p.service)) || (node(p.kind) && with_volume(service)))
+            .filter(|p| {
+                &p.cluster == cluster && (p.onset_s - onset_s).abs() < OVERLAP_S && p.kind.harms()
+            })
+            .any(|p| {
+                (node(kind) && with_volume(&p.service)) || (node(p.kind) && with_volume(service))
+            })
     }
 
     fn secops_faults(&mut self, cluster: &ClusterName, from_s: f64, end_s: f64) {
-        let kinds: Vec<_> = ROUTINE.into_iter().filter(|kind| kind.agent() == AgentKind::SecOps).collect();
+        let kinds: Vec<_> = ROUTINE
+            .into_iter()
+            .filter(|kind| kind.agent() == AgentKind::SecOps)
+            .collect();
         // Avoid idle services, because an intruder's activity would contradict the ground truth.
         let idle = candidates(FaultKind::IdleService);
-        let places: Vec<_> = kinds.iter().flat_map(|kind| candidates(*kind).iter().map(|name| (*kind, *name))).collect();
-        let places: Vec<_> = places.into_iter().filter(|(_, name)| !idle.contains(name)).collect();
-        // Use round-robin from a random start, which maximises the time between faults on each service.
+        let places: Vec<_> = kinds
+            .iter()
+            .flat_map(|kind| candidates(*kind).iter().map(|name| (*kind, *name)))
+            .collect();
+        let places: Vec<_> = places
+            .into_iter()
+            .filter(|(_, name)| !idle.contains(name))
+            .collect();
+        // Use round-robin from a random start, which maximises the time between faults on each
+        // service.
         let mut turn = self.rng.random_range(0..places.len());
         let mut onset_s = from_s;
         while onset_s < end_s {
@@ -105,7 +153,8 @@ impl FaultPlanner {
         }
     }
 
-    /// Plans recurring waste: operators raise the requests again, or scale the idle service up again.
+    /// Plans recurring waste: operators raise the requests again, or scale the idle service up
+    /// again.
     fn waste(&mut self, cluster: &ClusterName, offset_s: f64, end_s: f64) {
         for kind in [FaultKind::OverRequested, FaultKind::IdleService] {
             for service in candidates(kind) {

@@ -12,9 +12,24 @@ const EVERY_S: i64 = 7;
 
 /// Rule, priority, process and description.
 const FINDINGS: [(&str, &str, &str, &str); 3] = [
-    ("Detect outbound connections to common miner pool ports", "Critical", "xmrig", "connected to a mining pool on port 3333"),
-    ("Terminal shell in container", "Notice", "bash", "a shell was spawned with an attached terminal"),
-    ("Read sensitive file untrusted", "Warning", "cat", "opened /etc/shadow for reading"),
+    (
+        "Detect outbound connections to common miner pool ports",
+        "Critical",
+        "xmrig",
+        "connected to a mining pool on port 3333",
+    ),
+    (
+        "Terminal shell in container",
+        "Notice",
+        "bash",
+        "a shell was spawned with an attached terminal",
+    ),
+    (
+        "Read sensitive file untrusted",
+        "Warning",
+        "cat",
+        "opened /etc/shadow for reading",
+    ),
 ];
 
 impl SimCluster {
@@ -23,20 +38,32 @@ impl SimCluster {
         for index in 0..self.faults.len() {
             let fault = &self.faults[index];
             let at = fault.at;
-            if fault.plan.kind != FaultKind::SuspiciousWorkload || fault.state != FaultState::Active {
+            if fault.plan.kind != FaultKind::SuspiciousWorkload || fault.state != FaultState::Active
+            {
                 continue;
             }
             let first = !self.exported.falco_at.contains_key(&index);
-            if self.exported.falco_at.get(&index).is_some_and(|last| self.now.since_ms(*last) < EVERY_S * 1000) {
+            if self
+                .exported
+                .falco_at
+                .get(&index)
+                .is_some_and(|last| self.now.since_ms(*last) < EVERY_S * 1000)
+            {
                 continue;
             }
-            let ready: Vec<usize> = (0..self.services[at].pods.len()).filter(|p| self.services[at].pods[*p].ready()).collect();
+            let ready: Vec<usize> = (0..self.services[at].pods.len())
+                .filter(|p| self.services[at].pods[*p].ready())
+                .collect();
             if ready.is_empty() {
                 continue;
             }
             self.exported.falco_at.insert(index, self.now);
             let pod = ready[self.streams.telemetry.random_range(0..ready.len())];
-            let which = if first { 0 } else { self.streams.telemetry.random_range(0..FINDINGS.len()) };
+            let which = if first {
+                0
+            } else {
+                self.streams.telemetry.random_range(0..FINDINGS.len())
+            };
             let (rule, priority, process, did) = FINDINGS[which];
             let (spec, pod) = (&self.services[at].spec, &self.services[at].pods[pod]);
             let time = falco_time(self.now);

@@ -1,4 +1,6 @@
-//! Backfills metrics from before the run. Detecting waste needs days or weeks of data, but a run lasts minutes. The first export therefore includes hourly history for services that are wasteful from the start.
+//! Backfills metrics from before the run. Detecting waste needs days or weeks of data, but a run
+//! lasts minutes. The first export therefore includes hourly history for services that are wasteful
+//! from the start.
 
 use super::attributes::of_pod;
 use super::metrics::{gauge, resource_metrics};
@@ -14,8 +16,12 @@ const USAGE_HISTORY_MS: i64 = 25 * HOUR_MS;
 
 impl SimCluster {
     pub(super) fn backfill_metrics(&self) -> Vec<otlp::ResourceMetrics> {
-        let wasted: Vec<_> =
-            self.faults.iter().filter(|fault| fault.plan.onset_s <= 0.0).map(|f| (f.plan.kind, &self.services[f.at])).collect();
+        let wasted: Vec<_> = self
+            .faults
+            .iter()
+            .filter(|fault| fault.plan.onset_s <= 0.0)
+            .map(|f| (f.plan.kind, &self.services[f.at]))
+            .collect();
         let mut all = Vec::new();
         for hours in (1..IDLE_HISTORY_MS / HOUR_MS).rev() {
             let ago_ms = hours * HOUR_MS;
@@ -25,9 +31,17 @@ impl SimCluster {
             for (kind, service) in wasted.iter().filter(|_| at.0 > 0) {
                 for pod in &service.pods {
                     let metrics = match kind {
-                        FaultKind::IdleService => Self::request_histogram(service, pod, at).into_iter().collect(),
+                        FaultKind::IdleService => Self::request_histogram(service, pod, at)
+                            .into_iter()
+                            .collect(),
                         FaultKind::OverRequested if ago_ms <= USAGE_HISTORY_MS => vec![
-                            gauge("container.memory.working_set", "By", at, pod.memory_bytes.round(), vec![]),
+                            gauge(
+                                "container.memory.working_set",
+                                "By",
+                                at,
+                                pod.memory_bytes.round(),
+                                vec![],
+                            ),
                             gauge("container.cpu.usage", "{cpu}", at, pod.cpu * load, vec![]),
                         ],
                         _ => continue,

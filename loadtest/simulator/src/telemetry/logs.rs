@@ -28,26 +28,44 @@ fn record(at: Timestamp, severity: i32, body: String) -> otlp::LogRecord {
         observed_time_unix_nano: nanos(at),
         severity_number: severity,
         severity_text: severity_text.to_owned(),
-        body: Some(AnyValue { value: Some(Value::StringValue(body)) }),
+        body: Some(AnyValue {
+            value: Some(Value::StringValue(body)),
+        }),
         ..otlp::LogRecord::default()
     }
 }
 
 impl SimCluster {
     pub(super) fn export_logs(&mut self) -> ExportLogsServiceRequest {
-        let mut by_sender: BTreeMap<(usize, Option<String>), Vec<otlp::LogRecord>> = BTreeMap::new();
+        let mut by_sender: BTreeMap<(usize, Option<String>), Vec<otlp::LogRecord>> =
+            BTreeMap::new();
         for line in std::mem::take(&mut self.log_lines) {
             let mut entry = record(line.at, line.severity, line.body);
-            entry.attributes.extend(line.reason.map(|reason| text("k8s.event.reason", reason)));
-            entry.attributes.extend(line.revision.map(|revision| number("k8s.deployment.revision", revision)));
-            by_sender.entry((line.service, line.pod)).or_default().push(entry);
+            entry
+                .attributes
+                .extend(line.reason.map(|reason| text("k8s.event.reason", reason)));
+            entry.attributes.extend(
+                line.revision
+                    .map(|revision| number("k8s.deployment.revision", revision)),
+            );
+            by_sender
+                .entry((line.service, line.pod))
+                .or_default()
+                .push(entry);
         }
         for at in 0..self.services.len() {
             let failed = std::mem::take(&mut self.services[at].failed_requests);
-            let ready: Vec<String> = self.services[at].pods.iter().filter(|p| p.ready()).map(|p| p.name.clone()).collect();
-            // Log a tenth of the failures, because most loggers sample. Round the count up or down at random.
+            let ready: Vec<String> = self.services[at]
+                .pods
+                .iter()
+                .filter(|p| p.ready())
+                .map(|p| p.name.clone())
+                .collect();
+            // Log a tenth of the failures, because most loggers sample. Round the count up or down
+            // at random.
             let due = failed * 0.1;
-            let whole = due as usize + usize::from(self.streams.telemetry.random_range(0.0..1.0) < due.fract());
+            let whole = due as usize
+                + usize::from(self.streams.telemetry.random_range(0.0..1.0) < due.fract());
             for _ in 0..whole.min(ERRORS_MAX) {
                 if ready.is_empty() {
                     break;
@@ -55,7 +73,11 @@ impl SimCluster {
                 let pod = ready[self.streams.telemetry.random_range(0..ready.len())].clone();
                 let back_ms: i64 = self.streams.telemetry.random_range(0..5000);
                 let body = format!("request failed: {}", self.services[at].error_message);
-                by_sender.entry((at, Some(pod))).or_default().push(record(self.now.plus_ms(-back_ms), SEVERITY_ERROR, body));
+                by_sender.entry((at, Some(pod))).or_default().push(record(
+                    self.now.plus_ms(-back_ms),
+                    SEVERITY_ERROR,
+                    body,
+                ));
             }
         }
         let resource_logs = by_sender
@@ -63,13 +85,20 @@ impl SimCluster {
             .map(|((at, pod), mut log_records)| {
                 log_records.sort_by_key(|r| r.time_unix_nano);
                 let service = &self.services[at];
-                let attributes = match pod.as_ref().and_then(|name| service.pods.iter().find(|p| p.name == *name)) {
+                let attributes = match pod
+                    .as_ref()
+                    .and_then(|name| service.pods.iter().find(|p| p.name == *name))
+                {
                     Some(pod) => of_pod(service, pod),
                     None => of_service(service),
                 };
                 otlp::ResourceLogs {
                     resource: resource(attributes),
-                    scope_logs: vec![otlp::ScopeLogs { scope: scope(), log_records, ..otlp::ScopeLogs::default() }],
+                    scope_logs: vec![otlp::ScopeLogs {
+                        scope: scope(),
+                        log_records,
+                        ..otlp::ScopeLogs::default()
+                    }],
                     ..otlp::ResourceLogs::default()
                 }
             })

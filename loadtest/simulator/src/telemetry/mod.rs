@@ -1,4 +1,5 @@
-//! Generates the telemetry of a simulated cluster: metrics every five seconds, sampled traces, logs, and Falco's findings.
+//! Generates the telemetry of a simulated cluster: metrics every five seconds, sampled traces,
+//! logs, and Falco's findings.
 
 mod attributes;
 mod exposition;
@@ -50,8 +51,8 @@ pub struct Telemetry {
 }
 
 impl SimCluster {
-    /// Returns the telemetry since the last call. Call this every `metric_interval_s` of event time, because gauges contain the current
-    /// values.
+    /// Returns the telemetry since the last call. Call this every `metric_interval_s` of event
+    /// time, because gauges contain the current values.
     pub fn telemetry(&mut self) -> Telemetry {
         if let Some(emitter) = self.parameters.emitter {
             return self.batch(emitter);
@@ -74,7 +75,9 @@ impl SimCluster {
         if let Some(emitter) = self.parameters.emitter {
             return self.batch_is_due(emitter);
         }
-        self.now.since_ms(self.exported.until.unwrap_or(self.started_at)) >= self.parameters.metric_interval_s * 1000
+        self.now
+            .since_ms(self.exported.until.unwrap_or(self.started_at))
+            >= self.parameters.metric_interval_s * 1000
     }
 }
 

@@ -25,7 +25,8 @@ pub(crate) struct Sample {
     pub start_ns: u64,
     pub end_ns: u64,
     pub failed: bool,
-    /// For a call: the index of the called service, and whether it responded. `None` for a received request.
+    /// For a call: the index of the called service, and whether it responded. `None` for a received
+    /// request.
     pub called: Option<(usize, bool)>,
 }
 
@@ -45,7 +46,10 @@ impl SimCluster {
                 resource: resource(of_pod(&self.services[at], &self.services[at].pods[pod])),
                 scope_spans: vec![otlp::ScopeSpans {
                     scope: scope(),
-                    spans: samples.into_iter().map(|sample| self.span(at, sample)).collect(),
+                    spans: samples
+                        .into_iter()
+                        .map(|sample| self.span(at, sample))
+                        .collect(),
                     ..otlp::ScopeSpans::default()
                 }],
                 ..otlp::ResourceSpans::default()
@@ -62,13 +66,20 @@ impl SimCluster {
                 (
                     format!("GET {callee}"),
                     otlp::span::SpanKind::Client,
-                    vec![text("peer.service", callee), number("http.response.status_code", code)],
+                    vec![
+                        text("peer.service", callee),
+                        number("http.response.status_code", code),
+                    ],
                 )
             }
             None => {
                 let code = if sample.failed { 500 } else { 200 };
                 let name = format!("GET /{}", self.services[at].spec.name);
-                (name, otlp::span::SpanKind::Server, vec![number("http.response.status_code", code)])
+                (
+                    name,
+                    otlp::span::SpanKind::Server,
+                    vec![number("http.response.status_code", code)],
+                )
             }
         };
         otlp::Span {
@@ -89,10 +100,15 @@ impl SimCluster {
     pub(crate) fn sample(&mut self, since: Timestamp, traces_max: usize) -> SpansByPod {
         let mut sampled = SpansByPod::new();
         let entries: Vec<usize> = (0..self.services.len())
-            .filter(|at| self.services[*at].spec.ingress_rps > 0.0 && self.services[*at].traffic.rate > 0.0)
+            .filter(|at| {
+                self.services[*at].spec.ingress_rps > 0.0 && self.services[*at].traffic.rate > 0.0
+            })
             .filter(|at| self.services[*at].spec.program != Program::Silent)
             .collect();
-        let total: f64 = entries.iter().map(|at| self.services[*at].traffic.rate).sum();
+        let total: f64 = entries
+            .iter()
+            .map(|at| self.services[*at].traffic.rate)
+            .sum();
         let span_ms = self.now.since_ms(since).max(1);
         for turn in 0..traces_max.min(entries.len() * 4) {
             // Alternate between all entry services in turn and a choice weighted by their load.
@@ -101,9 +117,20 @@ impl SimCluster {
             } else {
                 self.by_rate(&entries, total)
             };
-            let trace: Vec<u8> = (0..16).map(|_| self.streams.telemetry.random::<u8>()).collect();
+            let trace: Vec<u8> = (0..16)
+                .map(|_| self.streams.telemetry.random::<u8>())
+                .collect();
             let start = since.plus_ms(self.streams.telemetry.random_range(0..span_ms));
-            self.trace_request(at, &Request { trace: &trace, parent: Vec::new(), start_ns: nanos(start), depth: 0 }, &mut sampled);
+            self.trace_request(
+                at,
+                &Request {
+                    trace: &trace,
+                    parent: Vec::new(),
+                    start_ns: nanos(start),
+                    depth: 0,
+                },
+                &mut sampled,
+            );
         }
         sampled
     }
@@ -119,43 +146,82 @@ impl SimCluster {
         entries[entries.len() - 1]
     }
 
-    /// Draws a latency around the mean. The noise of its logarithm is a sum of uniform numbers, which is close to a normal distribution.
+    /// Draws a latency around the mean. The noise of its logarithm is a sum of uniform numbers,
+    /// which is close to a normal distribution.
     fn draw_latency_s(&mut self, mean_s: f64) -> f64 {
-        let normal: f64 = (0..6).map(|_| self.streams.telemetry.random_range(-0.5..0.5)).sum::<f64>() * std::f64::consts::SQRT_2;
+        let normal: f64 = (0..6)
+            .map(|_| self.streams.telemetry.random_range(-0.5..0.5))
+            .sum::<f64>()
+            * std::f64::consts::SQRT_2;
         mean_s.max(0.0002) * (SPREAD * normal - SPREAD * SPREAD / 2.0).exp()
     }
 
-    /// Traces one request through a service. Returns its duration in nanoseconds and whether it failed.
-    fn trace_request(&mut self, at: usize, request: &Request<'_>, sampled: &mut SpansByPod) -> Option<(u64, bool)> {
-        let ready: Vec<usize> = (0..self.services[at].pods.len()).filter(|p| self.services[at].pods[*p].ready()).collect();
+    /// Traces one request through a service. Returns its duration in nanoseconds and whether it
+    /// failed.
+    fn trace_request(
+        &mut self,
+        at: usize,
+        request: &Request<'_>,
+        sampled: &mut SpansByPod,
+    ) -> Option<(u64, bool)> {
+        let ready: Vec<usize> = (0..self.services[at].pods.len())
+            .filter(|p| self.services[at].pods[*p].ready())
+            .collect();
         if ready.is_empty() || self.services[at].quarantined || request.depth > DEPTH_MAX {
             return None;
         }
         let pod = ready[self.streams.telemetry.random_range(0..ready.len())];
-        let span_id: Vec<u8> = (0..8).map(|_| self.streams.telemetry.random::<u8>()).collect();
+        let span_id: Vec<u8> = (0..8)
+            .map(|_| self.streams.telemetry.random::<u8>())
+            .collect();
         let calls = self.services[at].spec.calls.clone();
         let called_s: f64 = calls
             .iter()
-            .filter_map(|call| Some(call.per_request.min(1.0) * self.services[self.index_of(call.to)?].traffic.latency_s))
+            .filter_map(|call| {
+                Some(
+                    call.per_request.min(1.0)
+                        * self.services[self.index_of(call.to)?].traffic.latency_s,
+                )
+            })
             .sum();
-        let own_s = (self.services[at].traffic.latency_s - called_s).max(0.1 * self.services[at].spec.base_latency_ms / 1000.0);
+        let own_s = (self.services[at].traffic.latency_s - called_s)
+            .max(0.1 * self.services[at].spec.base_latency_ms / 1000.0);
         let own_ns = (self.draw_latency_s(own_s) * 1e9) as u64;
         let error_ratio = self.services[at].traffic.error_ratio;
         let failed = self.streams.telemetry.random_range(0.0..1.0) < error_ratio;
         let mut cursor = request.start_ns + own_ns / 2;
         for call in calls {
-            let Some(callee) = self.index_of(call.to) else { continue };
+            let Some(callee) = self.index_of(call.to) else {
+                continue;
+            };
             if self.streams.telemetry.random_range(0.0..1.0) >= call.per_request {
                 continue;
             }
-            let client_id: Vec<u8> = (0..8).map(|_| self.streams.telemetry.random::<u8>()).collect();
-            let (late_s, lost) = self.services[at].link.get(&callee).copied().unwrap_or((0.0, 0.0));
+            let client_id: Vec<u8> = (0..8)
+                .map(|_| self.streams.telemetry.random::<u8>())
+                .collect();
+            let (late_s, lost) = self.services[at]
+                .link
+                .get(&callee)
+                .copied()
+                .unwrap_or((0.0, 0.0));
             let wire_ns = 400_000 + (late_s * 1e9) as u64;
             let lost = self.streams.telemetry.random_range(0.0..1.0) < lost;
-            let inner =
-                Request { trace: request.trace, parent: client_id.clone(), start_ns: cursor + wire_ns / 2, depth: request.depth + 1 };
-            let answer = if lost { None } else { self.trace_request(callee, &inner, sampled) };
-            let (took_ns, call_failed) = answer.map_or((wire_ns.max(50_000_000), true), |(ns, failed)| (ns + wire_ns, failed));
+            let inner = Request {
+                trace: request.trace,
+                parent: client_id.clone(),
+                start_ns: cursor + wire_ns / 2,
+                depth: request.depth + 1,
+            };
+            let answer = if lost {
+                None
+            } else {
+                self.trace_request(callee, &inner, sampled)
+            };
+            let (took_ns, call_failed) = answer
+                .map_or((wire_ns.max(50_000_000), true), |(ns, failed)| {
+                    (ns + wire_ns, failed)
+                });
             let client = Sample {
                 trace_id: request.trace.to_vec(),
                 span_id: client_id,
@@ -185,7 +251,11 @@ impl SimCluster {
 
 fn status(failed: bool) -> Option<otlp::Status> {
     Some(otlp::Status {
-        code: if failed { otlp::status::StatusCode::Error as i32 } else { otlp::status::StatusCode::Unset as i32 },
+        code: if failed {
+            otlp::status::StatusCode::Error as i32
+        } else {
+            otlp::status::StatusCode::Unset as i32
+        },
         ..otlp::Status::default()
     })
 }

@@ -1,9 +1,11 @@
-//! The same shop as a typical cluster runs it: programs in several languages, databases, a queue worker, proxies, the cluster's DNS,
-//! and programs whose `service.name` differs from the name of their workload.
+//! The same shop as a typical cluster runs it: programs in several languages, databases, a queue
+//! worker, proxies, the cluster's DNS, and programs whose `service.name` differs from the name of
+//! their workload.
 
 use super::{Controller, Program, ServiceSpec, service, services};
 
-/// The program of each workload, and its `service.name` if that differs from the workload's name. It differs for a third of them.
+/// The program of each workload, and its `service.name` if that differs from the workload's name.
+/// It differs for a third of them.
 const PROGRAMS: [(&str, Program, Option<&str>); 24] = [
     ("storefront", Program::Express, Some("web")),
     ("catalog", Program::Flask, None),
@@ -60,11 +62,25 @@ mod tests {
     #[test]
     fn has_varied_programs_and_service_names() {
         let all = mixed();
-        let programs: Vec<_> = all.iter().filter(|spec| spec.program != Program::Silent).collect();
-        let renamed = programs.iter().filter(|spec| spec.name != spec.program_name).count();
+        let programs: Vec<_> = all
+            .iter()
+            .filter(|spec| spec.program != Program::Silent)
+            .collect();
+        let renamed = programs
+            .iter()
+            .filter(|spec| spec.name != spec.program_name)
+            .count();
         assert_eq!((renamed, programs.len()), (8, 24));
-        for program in [Program::Grpc, Program::Celery, Program::Postgres, Program::Silent] {
-            assert!(all.iter().any(|spec| spec.program == program), "{program:?}");
+        for program in [
+            Program::Grpc,
+            Program::Celery,
+            Program::Postgres,
+            Program::Silent,
+        ] {
+            assert!(
+                all.iter().any(|spec| spec.program == program),
+                "{program:?}"
+            );
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Compares the responses of the simulated API server with those of a real one.
 //!
-//! `recorded/answers.json` contains the real responses. With `PICKET_TEST_KUBECONFIG=FILE`, the test first records them again in a temporary namespace.
+//! `recorded/answers.json` contains the real responses. With `PICKET_TEST_KUBECONFIG=FILE`, the
+//! test first records them again in a temporary namespace.
 
 mod requests;
 
@@ -27,16 +28,44 @@ struct Exchange {
     answers: Vec<Value>,
 }
 
-async fn exchange(client: &kube::Client, case: &TestRequest, versions: &[String], next: &str) -> (Exchange, Vec<Value>) {
-    let path = case.path.replace("{first}", versions.first().map_or("", String::as_str)).replace("{next}", next);
-    let body = if case.body.is_null() { Vec::new() } else { case.body.to_string().into_bytes() };
-    let request = Request::builder().method(case.method).uri(path).header("content-type", case.content_type).header("accept", case.accept);
-    let response = client.send(request.body(body.into()).unwrap()).await.unwrap();
+async fn exchange(
+    client: &kube::Client,
+    case: &TestRequest,
+    versions: &[String],
+    next: &str,
+) -> (Exchange, Vec<Value>) {
+    let path = case
+        .path
+        .replace("{first}", versions.first().map_or("", String::as_str))
+        .replace("{next}", next);
+    let body = if case.body.is_null() {
+        Vec::new()
+    } else {
+        case.body.to_string().into_bytes()
+    };
+    let request = Request::builder()
+        .method(case.method)
+        .uri(path)
+        .header("content-type", case.content_type)
+        .header("accept", case.accept);
+    let response = client
+        .send(request.body(body.into()).unwrap())
+        .await
+        .unwrap();
     let code = response.status().as_u16();
     let text = response.into_body().collect_bytes().await.unwrap();
     let lines = serde_json::Deserializer::from_slice(&text).into_iter::<Value>();
-    let raw: Vec<Value> = lines.map(|line| line.unwrap_or_else(|_| json!(String::from_utf8_lossy(&text)))).collect();
-    (Exchange { what: case.what.to_owned(), code, answers: raw.iter().cloned().map(normalised).collect() }, raw)
+    let raw: Vec<Value> = lines
+        .map(|line| line.unwrap_or_else(|_| json!(String::from_utf8_lossy(&text))))
+        .collect();
+    (
+        Exchange {
+            what: case.what.to_owned(),
+            code,
+            answers: raw.iter().cloned().map(normalised).collect(),
+        },
+        raw,
+    )
 }
 
 /// Sends the requests in order. Later requests use versions from earlier responses.
@@ -44,7 +73,12 @@ async fn play(client: &kube::Client) -> Vec<Exchange> {
     let (mut versions, mut next, mut exchanges) = (Vec::new(), String::new(), Vec::new());
     for case in requests::all() {
         let (exchange, raw) = exchange(client, &case, &versions, &next).await;
-        let text = |pointer: &str| raw.first().and_then(|answer| answer.pointer(pointer)).and_then(Value::as_str).map(ToOwned::to_owned);
+        let text = |pointer: &str| {
+            raw.first()
+                .and_then(|answer| answer.pointer(pointer))
+                .and_then(Value::as_str)
+                .map(ToOwned::to_owned)
+        };
         versions.extend(text("/metadata/resourceVersion"));
         next = text("/metadata/continue").unwrap_or(next);
         exchanges.push(exchange);
@@ -59,24 +93,40 @@ fn normalised(mut answer: Value) -> Value {
             fields.retain(|name, _| name != "managedFields");
             for (name, value) in fields.iter_mut() {
                 *value = match (name.as_str(), value.take()) {
-                    ("uid" | "resourceVersion" | "continue", Value::String(text)) if !text.is_empty() => json!("*"),
-                    ("creationTimestamp" | "lastTransitionTime" | "lastUpdateTime" | "deletionTimestamp", Value::String(_)) => json!("*"),
+                    ("uid" | "resourceVersion" | "continue", Value::String(text))
+                        if !text.is_empty() =>
+                    {
+                        json!("*")
+                    }
+                    (
+                        "creationTimestamp" | "lastTransitionTime" | "lastUpdateTime"
+                        | "deletionTimestamp",
+                        Value::String(_),
+                    ) => json!("*"),
                     (_, value) => normalised(value),
                 };
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| *item = normalised(item.take())),
+        Value::Array(items) => items
+            .iter_mut()
+            .for_each(|item| *item = normalised(item.take())),
         _ => {}
     }
     answer
 }
 
-/// Collects differences from the recorded response. The simulated one may omit fields that only a real server sets.
+/// Collects differences from the recorded response. The simulated one may omit fields that only a
+/// real server sets.
 fn differences(at: &str, simulated: &Value, recorded: &Value, found: &mut Vec<String>) {
     match (simulated, recorded) {
         (Value::Object(simulated), Value::Object(recorded)) => {
             for (name, value) in simulated {
-                differences(&format!("{at}/{name}"), value, recorded.get(name).unwrap_or(&Value::Null), found);
+                differences(
+                    &format!("{at}/{name}"),
+                    value,
+                    recorded.get(name).unwrap_or(&Value::Null),
+                    found,
+                );
             }
         }
         (Value::Array(simulated), Value::Array(recorded)) if simulated.len() == recorded.len() => {
@@ -85,7 +135,9 @@ fn differences(at: &str, simulated: &Value, recorded: &Value, found: &mut Vec<St
             }
         }
         (simulated, recorded) if simulated == recorded => {}
-        _ => found.push(format!("{at}: {simulated}, but a real server returns {recorded}")),
+        _ => found.push(format!(
+            "{at}: {simulated}, but a real server returns {recorded}"
+        )),
     }
 }
 
@@ -96,11 +148,20 @@ fn file() -> std::path::PathBuf {
 async fn record(kubeconfig: &str) {
     drop(rustls::crypto::ring::default_provider().install_default());
     let read = kube::config::Kubeconfig::read_from(kubeconfig).unwrap();
-    let config = kube::Config::from_custom_kubeconfig(read, &Default::default()).await.unwrap();
+    let config = kube::Config::from_custom_kubeconfig(read, &Default::default())
+        .await
+        .unwrap();
     let client = kube::Client::try_from(config).unwrap();
     let exchanges = play(&client).await;
-    Api::<Namespace>::all(client).delete(NAMESPACE, &DeleteParams::default()).await.unwrap();
-    std::fs::write(file(), serde_json::to_string_pretty(&exchanges).unwrap() + "\n").unwrap();
+    Api::<Namespace>::all(client)
+        .delete(NAMESPACE, &DeleteParams::default())
+        .await
+        .unwrap();
+    std::fs::write(
+        file(),
+        serde_json::to_string_pretty(&exchanges).unwrap() + "\n",
+    )
+    .unwrap();
 }
 
 #[tokio::test]
@@ -109,19 +170,40 @@ async fn responses_match_recording() {
         record(&kubeconfig).await;
     }
     let recorded: Vec<Exchange> = serde_json::from_slice(&std::fs::read(file()).unwrap()).unwrap();
-    let cluster = SimCluster::new("east", 1, Timestamp(1_700_000_000_000), SimParameters::default());
-    let tokens = ApiTokens { read: "reads".into(), write: "writes".into() };
+    let cluster = SimCluster::new(
+        "east",
+        1,
+        Timestamp(1_700_000_000_000),
+        SimParameters::default(),
+    );
+    let tokens = ApiTokens {
+        read: "reads".into(),
+        write: "writes".into(),
+    };
     let router = router_with_admin(Arc::new(Mutex::new(cluster)), tokens, "admin".into());
-    let signed_in = axum::middleware::map_request(|mut request: Request<axum::body::Body>| async move {
-        request.headers_mut().insert("authorization", axum::http::HeaderValue::from_static("Bearer admin"));
-        request
-    });
+    let signed_in =
+        axum::middleware::map_request(|mut request: Request<axum::body::Body>| async move {
+            request.headers_mut().insert(
+                "authorization",
+                axum::http::HeaderValue::from_static("Bearer admin"),
+            );
+            request
+        });
     let simulated = play(&kube::Client::new(router.layer(signed_in), "default")).await;
     let mut found = Vec::new();
-    assert_eq!(simulated.len(), recorded.len(), "the requests have changed; record the responses again");
+    assert_eq!(
+        simulated.len(),
+        recorded.len(),
+        "the requests have changed; record the responses again"
+    );
     for (simulated, recorded) in simulated.iter().zip(&recorded) {
         let of = |exchange: &Exchange| json!({"code": exchange.code, "answers": exchange.answers});
         differences(&recorded.what, &of(simulated), &of(recorded), &mut found);
     }
-    assert!(found.is_empty(), "{} differences:\n{}", found.len(), found.join("\n"));
+    assert!(
+        found.is_empty(),
+        "{} differences:\n{}",
+        found.len(),
+        found.join("\n")
+    );
 }

@@ -6,9 +6,11 @@ pub const NAMESPACE: &str = "picket-recorded";
 
 const JSON: &str = "application/json";
 const MERGE: &str = "application/merge-patch+json";
-const METADATA: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json";
+const METADATA: &str =
+    "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json";
 
-/// In the path, `{first}` is replaced by the version of the first response, and `{next}` by the last continue token.
+/// In the path, `{first}` is replaced by the version of the first response, and `{next}` by the
+/// last continue token.
 pub struct TestRequest {
     pub what: &'static str,
     pub method: &'static str,
@@ -19,8 +21,21 @@ pub struct TestRequest {
 }
 
 impl TestRequest {
-    fn new(what: &'static str, method: &'static str, path: &str, content_type: &'static str, body: Value) -> Self {
-        Self { what, method, path: path.to_owned(), content_type, accept: JSON, body }
+    fn new(
+        what: &'static str,
+        method: &'static str,
+        path: &str,
+        content_type: &'static str,
+        body: Value,
+    ) -> Self {
+        Self {
+            what,
+            method,
+            path: path.to_owned(),
+            content_type,
+            accept: JSON,
+            body,
+        }
     }
 
     fn get(what: &'static str, path: &str) -> Self {
@@ -66,16 +81,37 @@ pub fn all() -> Vec<TestRequest> {
         ),
     ];
     for name in ["a", "b", "c"] {
-        all.push(TestRequest::new("create a ConfigMap", "POST", &maps, JSON, config_map(name)));
+        all.push(TestRequest::new(
+            "create a ConfigMap",
+            "POST",
+            &maps,
+            JSON,
+            config_map(name),
+        ));
     }
     all.extend([
         TestRequest::get("the first page", &format!("{maps}?limit=2&{own}")),
-        TestRequest::get("the second page", &format!("{maps}?limit=2&{own}&continue={{next}}")),
-        TestRequest::get("a page that was never there", &format!("{maps}?limit=2&continue=e30")),
-        TestRequest { accept: METADATA, ..TestRequest::get("metadata alone", &format!("{maps}?{own}")) },
+        TestRequest::get(
+            "the second page",
+            &format!("{maps}?limit=2&{own}&continue={{next}}"),
+        ),
+        TestRequest::get(
+            "a page that was never there",
+            &format!("{maps}?limit=2&continue=e30"),
+        ),
+        TestRequest {
+            accept: METADATA,
+            ..TestRequest::get("metadata alone", &format!("{maps}?{own}"))
+        },
         TestRequest::get("an object that is not there", &format!("{maps}/missing")),
         TestRequest::get("a kind that is not there", &format!("{core}/gadgets")),
-        TestRequest::new("change it", "PATCH", &map, MERGE, json!({"data": {"key": "other"}})),
+        TestRequest::new(
+            "change it",
+            "PATCH",
+            &map,
+            MERGE,
+            json!({"data": {"key": "other"}}),
+        ),
         TestRequest::new(
             "change it on an old version",
             "PATCH",
@@ -86,10 +122,15 @@ pub fn all() -> Vec<TestRequest> {
         TestRequest::new("delete it", "DELETE", &map, JSON, Value::Null),
         TestRequest::get(
             "what has changed since",
-            &format!("{maps}?watch=true&resourceVersion={{first}}&timeoutSeconds=1&allowWatchBookmarks=true&{own}"),
+            &format!(
+                "{maps}?watch=true&resourceVersion={{first}}&timeoutSeconds=1&allowWatchBookmarks=true&{own}"
+            ),
         ),
     ]);
-    for (kind, plural) in [("Deployment", "deployments"), ("StatefulSet", "statefulsets")] {
+    for (kind, plural) in [
+        ("Deployment", "deployments"),
+        ("StatefulSet", "statefulsets"),
+    ] {
         let (collection, object) = (format!("{apps}/{plural}"), format!("{apps}/{plural}/cart"));
         all.extend([
             TestRequest::new("create a workload", "POST", &collection, JSON, workload(kind, "cart")),

@@ -2,8 +2,8 @@
 
 use super::request::{CallError, HolderKey, Owner, Request, Response};
 use etcd_client::{
-    Certificate, Client, Compare, CompareOp, ConnectOptions, Error, GetOptions, Identity, LeaseGrantOptions, PutOptions, SortOrder,
-    SortTarget, TlsOptions, Txn, TxnOp,
+    Certificate, Client, Compare, CompareOp, ConnectOptions, Error, GetOptions, Identity,
+    LeaseGrantOptions, PutOptions, SortOrder, SortTarget, TlsOptions, Txn, TxnOp,
 };
 use picket_adapters::outer_lock::Access;
 use std::collections::BTreeMap;
@@ -34,18 +34,33 @@ impl GrpcClient {
         if let Some((name, password)) = &access.account {
             options = options.with_user(name, password);
         }
-        Ok(Self { options, tls, connections: Mutex::default() })
+        Ok(Self {
+            options,
+            tls,
+            connections: Mutex::default(),
+        })
     }
 
-    pub async fn call(&self, endpoint: &str, key: &HolderKey<'_>, request: Request) -> Result<Response, CallError> {
+    pub async fn call(
+        &self,
+        endpoint: &str,
+        key: &HolderKey<'_>,
+        request: Request,
+    ) -> Result<Response, CallError> {
         match self.call_once(endpoint, key, request).await {
             Err(error) if error.is_expired_token() => self.call_once(endpoint, key, request).await,
             result => result,
         }
     }
 
-    /// Keeps a connection only after a successful call. After an error or a timeout, the next call connects and authenticates again.
-    async fn call_once(&self, endpoint: &str, key: &HolderKey<'_>, request: Request) -> Result<Response, CallError> {
+    /// Keeps a connection only after a successful call. After an error or a timeout, the next call
+    /// connects and authenticates again.
+    async fn call_once(
+        &self,
+        endpoint: &str,
+        key: &HolderKey<'_>,
+        request: Request,
+    ) -> Result<Response, CallError> {
         let failed = |error| call_error(endpoint, error);
         let open = self.connections().remove(endpoint);
         let mut client = match open {
@@ -66,25 +81,35 @@ impl GrpcClient {
     }
 
     fn connections(&self) -> MutexGuard<'_, BTreeMap<String, Client>> {
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner)
+        self.connections
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 fn call_error(endpoint: &str, error: Error) -> CallError {
     match error {
         // tonic also reports transport errors as a status, but only those have a source.
-        Error::GRpcStatus(status) if status.source().is_none() => {
-            CallError::Status { code: status.code() as i64, message: status.message().to_owned() }
-        }
+        Error::GRpcStatus(status) if status.source().is_none() => CallError::Status {
+            code: status.code() as i64,
+            message: status.message().to_owned(),
+        },
         other => CallError::NoResponse(format!("{endpoint}: {other}")),
     }
 }
 
-async fn send(client: &mut Client, key: &HolderKey<'_>, request: Request) -> Result<Response, Error> {
+async fn send(
+    client: &mut Client,
+    key: &HolderKey<'_>,
+    request: Request,
+) -> Result<Response, Error> {
     let mut response = Response::default();
     match request {
         Request::ReadOwner => {
-            let oldest = GetOptions::new().with_range(key.range_end()).with_sort(SortTarget::Create, SortOrder::Ascend).with_limit(1);
+            let oldest = GetOptions::new()
+                .with_range(key.range_end())
+                .with_sort(SortTarget::Create, SortOrder::Ascend)
+                .with_limit(1);
             let found = client.get(key.prefix.clone(), Some(oldest)).await?;
             response.owner = found.kvs().first().map(|pair| Owner {
                 key: pair.key().to_vec(),
@@ -99,13 +124,19 @@ async fn send(client: &mut Client, key: &HolderKey<'_>, request: Request) -> Res
         Request::RenewLease => response.ttl_s = renew(client, key.lease).await?,
         Request::RevokeLease => _ = client.lease_revoke(key.lease).await?,
         Request::CreateKey => {
-            let is_free = Compare::create_revision(key.prefix.clone(), CompareOp::Equal, 0).with_range(key.range_end());
-            let put = TxnOp::put(key.key.clone(), key.holder, Some(PutOptions::new().with_lease(key.lease)));
+            let is_free = Compare::create_revision(key.prefix.clone(), CompareOp::Equal, 0)
+                .with_range(key.range_end());
+            let put = TxnOp::put(
+                key.key.clone(),
+                key.holder,
+                Some(PutOptions::new().with_lease(key.lease)),
+            );
             response.revision = transact(client, is_free, put).await?;
         }
         Request::DeleteKey => {
             let is_own = Compare::value(key.key.clone(), CompareOp::Equal, key.holder);
-            response.revision = transact(client, is_own, TxnOp::delete(key.key.clone(), None)).await?;
+            response.revision =
+                transact(client, is_own, TxnOp::delete(key.key.clone(), None)).await?;
         }
     }
     Ok(response)
@@ -120,10 +151,21 @@ async fn renew(client: &mut Client, lease: i64) -> Result<i64, Error> {
     // The crate discards the response to the first renewal.
     keeper.keep_alive().await?;
     let response = responses.message().await?;
-    Ok(response.ok_or_else(|| Error::Internal("etcd closed the stream".to_owned()))?.ttl())
+    Ok(response
+        .ok_or_else(|| Error::Internal("etcd closed the stream".to_owned()))?
+        .ttl())
 }
 
-async fn transact(client: &mut Client, condition: Compare, operation: TxnOp) -> Result<Option<i64>, Error> {
-    let response = client.txn(Txn::new().when([condition]).and_then([operation])).await?;
-    Ok(response.header().filter(|_| response.succeeded()).map(etcd_client::ResponseHeader::revision))
+async fn transact(
+    client: &mut Client,
+    condition: Compare,
+    operation: TxnOp,
+) -> Result<Option<i64>, Error> {
+    let response = client
+        .txn(Txn::new().when([condition]).and_then([operation]))
+        .await?;
+    Ok(response
+        .header()
+        .filter(|_| response.succeeded())
+        .map(etcd_client::ResponseHeader::revision))
 }

@@ -1,6 +1,7 @@
 //! The outer lock on an etcd cluster.
 //!
-//! The lock is compatible with that of etcd's own clients (`concurrency.Mutex`, `etcdctl lock`), so each excludes the other. The gRPC client is a cargo feature, because its build needs `protoc`.
+//! The lock is compatible with that of etcd's own clients (`concurrency.Mutex`, `etcdctl lock`), so
+//! each excludes the other. The gRPC client is a cargo feature, because its build needs `protoc`.
 
 #[cfg(feature = "etcd-client")]
 mod grpc;

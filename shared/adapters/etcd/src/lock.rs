@@ -1,4 +1,5 @@
-//! The locking algorithm of etcd's own clients: the oldest key below the scope's key holds the lock until its lease expires.
+//! The locking algorithm of etcd's own clients: the oldest key below the scope's key holds the lock
+//! until its lease expires.
 
 use super::members::{EtcdError, Members};
 use super::request::{CallError, HolderKey, Request, Response, code};
@@ -17,7 +18,8 @@ struct Inner {
     call_timeout: Duration,
 }
 
-/// An [`OuterLock`] on etcd 3.4 or later. The fencing value is the revision that created the holder's key.
+/// An [`OuterLock`] on etcd 3.4 or later. The fencing value is the revision that created the
+/// holder's key.
 #[derive(Clone)]
 pub struct EtcdLock {
     inner: Arc<Inner>,
@@ -25,7 +27,9 @@ pub struct EtcdLock {
 
 impl fmt::Debug for EtcdLock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("EtcdLock").field("server", &self.inner.members.name()).finish_non_exhaustive()
+        f.debug_struct("EtcdLock")
+            .field("server", &self.inner.members.name())
+            .finish_non_exhaustive()
     }
 }
 
@@ -38,11 +42,24 @@ impl EtcdLock {
     /// Creates a lock that connects at its first call.
     ///
     /// # Errors
-    /// Returns an error if there is no endpoint, a certificate is invalid, or this build lacks the client.
-    pub fn new(client: EtcdClient, endpoints: &[String], access: &Access, settings: LockSettings) -> Result<Self, EtcdError> {
+    /// Returns an error if there is no endpoint, a certificate is invalid, or this build lacks the
+    /// client.
+    pub fn new(
+        client: EtcdClient,
+        endpoints: &[String],
+        access: &Access,
+        settings: LockSettings,
+    ) -> Result<Self, EtcdError> {
         let members = Members::new(client, endpoints, access, settings.call_timeout)?;
         let expiry = ExpiryTracker::new(stopwatch(), settings.drift);
-        Ok(Self { inner: Arc::new(Inner { members, expiry, key_prefix: settings.key_prefix, call_timeout: settings.call_timeout }) })
+        Ok(Self {
+            inner: Arc::new(Inner {
+                members,
+                expiry,
+                key_prefix: settings.key_prefix,
+                call_timeout: settings.call_timeout,
+            }),
+        })
     }
 
     fn key<'a>(&self, scope: &Scope, holder: &'a str) -> HolderKey<'a> {
@@ -51,13 +68,25 @@ impl EtcdLock {
 
     async fn call(&self, key: &HolderKey<'_>, request: Request) -> PortResult<Response> {
         let members = &self.inner.members;
-        members.call(key, request).await.map_err(|error| members.port_error(error))
+        members
+            .call(key, request)
+            .await
+            .map_err(|error| members.port_error(error))
     }
 
     /// Applies one deadline to all requests of a call.
-    async fn with_deadline<T>(&self, call: impl Future<Output = PortResult<T>> + Send) -> PortResult<T> {
-        let late = |_| Err(PortError::Timeout { what: self.inner.members.name() });
-        tokio::time::timeout(self.inner.call_timeout, call).await.unwrap_or_else(late)
+    async fn with_deadline<T>(
+        &self,
+        call: impl Future<Output = PortResult<T>> + Send,
+    ) -> PortResult<T> {
+        let late = |_| {
+            Err(PortError::Timeout {
+                what: self.inner.members.name(),
+            })
+        };
+        tokio::time::timeout(self.inner.call_timeout, call)
+            .await
+            .unwrap_or_else(late)
     }
 
     /// Returns the lease's TTL in ms, or `None` if it has expired.
@@ -73,36 +102,64 @@ impl EtcdLock {
         match members.call(key, Request::GrantLease { ttl_s }).await {
             Ok(response) => Ok(response.ttl_ms()),
             // An earlier attempt created the lease, and its response was lost.
-            Err(CallError::Status { code: code::FAILED_PRECONDITION, .. }) => self.renew_lease(key).await?.ok_or_else(|| {
-                PortError::Unavailable { what: members.name(), why: "the lease of an earlier attempt is expiring".to_owned() }
-            }),
+            Err(CallError::Status {
+                code: code::FAILED_PRECONDITION,
+                ..
+            }) => self
+                .renew_lease(key)
+                .await?
+                .ok_or_else(|| PortError::Unavailable {
+                    what: members.name(),
+                    why: "the lease of an earlier attempt is expiring".to_owned(),
+                }),
             Err(error) => Err(members.port_error(error)),
         }
     }
 
     async fn revoke_lease(&self, key: &HolderKey<'_>) -> PortResult<()> {
         match self.inner.members.call(key, Request::RevokeLease).await {
-            Ok(_) | Err(CallError::Status { code: code::NOT_FOUND, .. }) => Ok(()),
+            Ok(_)
+            | Err(CallError::Status {
+                code: code::NOT_FOUND,
+                ..
+            }) => Ok(()),
             Err(error) => Err(self.inner.members.port_error(error)),
         }
     }
 
     /// Returns `None` if the holder does not own the lock.
     async fn extend(&self, key: &HolderKey<'_>) -> PortResult<Option<Ownership>> {
-        let Some(ttl_ms) = self.renew_lease(key).await? else { return Ok(None) };
+        let Some(ttl_ms) = self.renew_lease(key).await? else {
+            return Ok(None);
+        };
         // The lease remains if another client deletes its key.
-        let owner = self.call(key, Request::ReadOwner).await?.owner.filter(|owner| owner.is(key));
-        Ok(owner.map(|owner| Ownership { ttl_ms, create_revision: owner.create_revision }))
+        let owner = self
+            .call(key, Request::ReadOwner)
+            .await?
+            .owner
+            .filter(|owner| owner.is(key));
+        Ok(owner.map(|owner| Ownership {
+            ttl_ms,
+            create_revision: owner.create_revision,
+        }))
     }
 
     /// Returns `None` if another client owns the lock.
     async fn take(&self, key: &HolderKey<'_>, ttl_ms: u64) -> PortResult<Option<Ownership>> {
-        if self.call(key, Request::ReadOwner).await?.owner.is_some_and(|owner| !owner.is(key)) {
+        if self
+            .call(key, Request::ReadOwner)
+            .await?
+            .owner
+            .is_some_and(|owner| !owner.is(key))
+        {
             return Ok(None);
         }
         let ttl_ms = self.grant_lease(key, ttl_ms).await?;
         if let Some(create_revision) = self.call(key, Request::CreateKey).await?.revision {
-            return Ok(Some(Ownership { ttl_ms, create_revision }));
+            return Ok(Some(Ownership {
+                ttl_ms,
+                create_revision,
+            }));
         }
         // Another client was faster, or an earlier attempt succeeded and its response was lost.
         let ownership = self.extend(key).await?;
@@ -112,19 +169,33 @@ impl EtcdLock {
         Ok(ownership)
     }
 
-    fn record(&self, scope: &Scope, holder: &str, sent_ms: u64, ttl_ms: u64, ownership: Option<Ownership>) -> Option<OuterGrant> {
+    fn record(
+        &self,
+        scope: &Scope,
+        holder: &str,
+        sent_ms: u64,
+        ttl_ms: u64,
+        ownership: Option<Ownership>,
+    ) -> Option<OuterGrant> {
         let expiry = &self.inner.expiry;
         let Some(ownership) = ownership else {
             expiry.end(scope, holder);
             return None;
         };
         expiry.confirm(scope, holder, sent_ms, ttl_ms.min(ownership.ttl_ms));
-        Some(OuterGrant { fence: Some(u64::try_from(ownership.create_revision).unwrap_or(0)) })
+        Some(OuterGrant {
+            fence: Some(u64::try_from(ownership.create_revision).unwrap_or(0)),
+        })
     }
 }
 
 impl OuterLock for EtcdLock {
-    async fn acquire(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<Option<OuterGrant>> {
+    async fn acquire(
+        &self,
+        scope: &Scope,
+        holder: &str,
+        ttl_ms: u64,
+    ) -> PortResult<Option<OuterGrant>> {
         let key = self.key(scope, holder);
         let sent_ms = self.inner.expiry.begin_request(scope, holder, ttl_ms);
         let ownership = self.with_deadline(async {
@@ -140,15 +211,25 @@ impl OuterLock for EtcdLock {
         let key = self.key(scope, holder);
         let sent_ms = self.inner.expiry.begin_request(scope, holder, ttl_ms);
         let ownership = self.with_deadline(self.extend(&key)).await?;
-        Ok(self.record(scope, holder, sent_ms, ttl_ms, ownership).is_some())
+        Ok(self
+            .record(scope, holder, sent_ms, ttl_ms, ownership)
+            .is_some())
     }
 
     async fn release(&self, scope: &Scope, holder: &str) -> PortResult<()> {
         let key = self.key(scope, holder);
         self.inner.expiry.end(scope, holder);
         self.with_deadline(async {
-            let was_deleted = self.call(&key, Request::DeleteKey).await?.revision.is_some();
-            if was_deleted { self.revoke_lease(&key).await } else { Ok(()) }
+            let was_deleted = self
+                .call(&key, Request::DeleteKey)
+                .await?
+                .revision
+                .is_some();
+            if was_deleted {
+                self.revoke_lease(&key).await
+            } else {
+                Ok(())
+            }
         })
         .await
     }

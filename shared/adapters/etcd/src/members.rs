@@ -28,20 +28,32 @@ pub(super) struct Members {
 }
 
 impl Members {
-    pub fn new(client: EtcdClient, endpoints: &[String], access: &Access, timeout: Duration) -> Result<Self, EtcdError> {
+    pub fn new(
+        client: EtcdClient,
+        endpoints: &[String],
+        access: &Access,
+        timeout: Duration,
+    ) -> Result<Self, EtcdError> {
         if endpoints.is_empty() {
             return Err(EtcdError("name at least one endpoint".to_owned()));
         }
         let client = match client {
             EtcdClient::Json => JsonClient::new(access).map(Client::Json),
             #[cfg(feature = "etcd-client")]
-            EtcdClient::Grpc => super::grpc::GrpcClient::new(access).map(Box::new).map(Client::Grpc),
+            EtcdClient::Grpc => super::grpc::GrpcClient::new(access)
+                .map(Box::new)
+                .map(Client::Grpc),
             #[cfg(not(feature = "etcd-client"))]
-            EtcdClient::Grpc => Err("`client: grpc` needs a build with the feature `etcd-client`; use `client: json`".to_owned()),
+            EtcdClient::Grpc => Err("`client: grpc` needs a build with the feature \
+                                     `etcd-client`; use `client: json`"
+                .to_owned()),
         };
         Ok(Self {
             client: client.map_err(EtcdError)?,
-            endpoints: endpoints.iter().map(|url| url.trim_end_matches('/').to_owned()).collect(),
+            endpoints: endpoints
+                .iter()
+                .map(|url| url.trim_end_matches('/').to_owned())
+                .collect(),
             preferred: AtomicUsize::new(0),
             // A member that hangs must leave time for the others.
             attempt_timeout: timeout / u32::try_from(endpoints.len()).unwrap_or(u32::MAX),
@@ -55,17 +67,30 @@ impl Members {
     pub fn port_error(&self, error: CallError) -> PortError {
         let is_temporary = error.is_temporary();
         match error {
-            CallError::Status { code, message } if !is_temporary => PortError::refused(self.name(), format!("{message} (code {code})")),
-            CallError::Status { message: why, .. } | CallError::NoResponse(why) => PortError::Unavailable { what: self.name(), why },
+            CallError::Status { code, message } if !is_temporary => {
+                PortError::refused(self.name(), format!("{message} (code {code})"))
+            }
+            CallError::Status { message: why, .. } | CallError::NoResponse(why) => {
+                PortError::Unavailable {
+                    what: self.name(),
+                    why,
+                }
+            }
         }
     }
 
     pub async fn call(&self, key: &HolderKey<'_>, request: Request) -> Result<Response, CallError> {
         let first = self.preferred.load(Ordering::Relaxed);
         let mut last = CallError::NoResponse("no endpoint".to_owned());
-        for index in (0..self.endpoints.len()).map(|offset| (first + offset) % self.endpoints.len()) {
+        for index in (0..self.endpoints.len()).map(|offset| (first + offset) % self.endpoints.len())
+        {
             let endpoint = &self.endpoints[index];
-            match tokio::time::timeout(self.attempt_timeout, self.call_member(endpoint, key, request)).await {
+            match tokio::time::timeout(
+                self.attempt_timeout,
+                self.call_member(endpoint, key, request),
+            )
+            .await
+            {
                 Err(_) => last = CallError::timeout(endpoint, self.attempt_timeout),
                 Ok(Err(error)) if error.is_temporary() => last = error,
                 Ok(result) => {
@@ -77,7 +102,12 @@ impl Members {
         Err(last)
     }
 
-    async fn call_member(&self, endpoint: &str, key: &HolderKey<'_>, request: Request) -> Result<Response, CallError> {
+    async fn call_member(
+        &self,
+        endpoint: &str,
+        key: &HolderKey<'_>,
+        request: Request,
+    ) -> Result<Response, CallError> {
         match &self.client {
             Client::Json(client) => client.call(endpoint, key, request).await,
             #[cfg(feature = "etcd-client")]

@@ -19,7 +19,8 @@ pub(super) struct HolderKey<'a> {
     pub prefix: Vec<u8>,
     /// The prefix and the lease in hex, as etcd's own clients name their keys.
     pub key: Vec<u8>,
-    /// Derived from scope and holder, so that a retry finds the lease of a request whose response was lost.
+    /// Derived from scope and holder, so that a retry finds the lease of a request whose response
+    /// was lost.
     pub lease: i64,
     pub holder: &'a str,
 }
@@ -27,13 +28,22 @@ pub(super) struct HolderKey<'a> {
 impl<'a> HolderKey<'a> {
     pub fn new(scope_key: &str, holder: &'a str) -> Self {
         let prefix = format!("{scope_key}/").into_bytes();
-        let hash = Sha256::new().chain_update(&prefix).chain_update([0]).chain_update(holder).finalize();
+        let hash = Sha256::new()
+            .chain_update(&prefix)
+            .chain_update([0])
+            .chain_update(holder)
+            .finalize();
         let mut first = [0; 8];
         first.copy_from_slice(&hash[..8]);
         // Lease ids are positive.
         let lease = (i64::from_be_bytes(first) & i64::MAX).max(1);
         let key = [prefix.as_slice(), format!("{lease:x}").as_bytes()].concat();
-        Self { prefix, key, lease, holder }
+        Self {
+            prefix,
+            key,
+            lease,
+            holder,
+        }
     }
 
     /// Returns the end of the range of all keys with the prefix. `0` follows `/` in ASCII.
@@ -96,18 +106,26 @@ pub(super) enum CallError {
 
 impl CallError {
     pub fn timeout(endpoint: &str, after: Duration) -> Self {
-        Self::NoResponse(format!("{endpoint}: no response within {} ms", after.as_millis()))
+        Self::NoResponse(format!(
+            "{endpoint}: no response within {} ms",
+            after.as_millis()
+        ))
     }
 
     /// Returns true if another member, or a retry, may succeed.
     pub fn is_temporary(&self) -> bool {
         matches!(
             self,
-            Self::NoResponse(_) | Self::Status { code: code::DEADLINE_EXCEEDED | code::RESOURCE_EXHAUSTED | code::UNAVAILABLE, .. }
+            Self::NoResponse(_)
+                | Self::Status {
+                    code: code::DEADLINE_EXCEEDED | code::RESOURCE_EXHAUSTED | code::UNAVAILABLE,
+                    ..
+                }
         )
     }
 
-    /// Tokens expire after some minutes, and when accounts change. etcd has no code for the second case.
+    /// Tokens expire after some minutes, and when accounts change. etcd has no code for the second
+    /// case.
     pub fn is_expired_token(&self) -> bool {
         matches!(self, Self::Status { code, message } if *code == code::UNAUTHENTICATED || message.contains("auth store is old"))
     }

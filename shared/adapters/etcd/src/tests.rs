@@ -18,14 +18,33 @@ const ETCD: ServerProgram = ServerProgram {
     debian: "etcd-server",
     ports: 2,
     arguments: |folder, ports| {
-        let (client, peer) = (format!("http://127.0.0.1:{}", ports[0]), format!("http://127.0.0.1:{}", ports[1]));
+        let (client, peer) = (
+            format!("http://127.0.0.1:{}", ports[0]),
+            format!("http://127.0.0.1:{}", ports[1]),
+        );
         let data = folder.join("data").to_string_lossy().into_owned();
         let initial = format!("one={peer}");
-        ["--name", "one", "--data-dir", &data, "--listen-client-urls", &client, "--advertise-client-urls", &client]
-            .into_iter()
-            .chain(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer, "--initial-cluster", &initial])
-            .map(str::to_owned)
-            .collect()
+        [
+            "--name",
+            "one",
+            "--data-dir",
+            &data,
+            "--listen-client-urls",
+            &client,
+            "--advertise-client-urls",
+            &client,
+        ]
+        .into_iter()
+        .chain([
+            "--listen-peer-urls",
+            &peer,
+            "--initial-advertise-peer-urls",
+            &peer,
+            "--initial-cluster",
+            &initial,
+        ])
+        .map(str::to_owned)
+        .collect()
     },
 };
 
@@ -34,7 +53,10 @@ fn url(port: u16) -> String {
 }
 
 fn settings() -> LockSettings {
-    LockSettings { call_timeout: Duration::from_secs(10), ..LockSettings::default() }
+    LockSettings {
+        call_timeout: Duration::from_secs(10),
+        ..LockSettings::default()
+    }
 }
 
 fn lock(client: EtcdClient, endpoints: &[String]) -> EtcdLock {
@@ -44,20 +66,41 @@ fn lock(client: EtcdClient, endpoints: &[String]) -> EtcdLock {
 /// Calls etcd directly, as another program would.
 async fn post(port: u16, path: &str, body: Value) -> Value {
     let http = picket_http::client().no_proxy().build().unwrap();
-    http.post(format!("{}{path}", url(port))).json(&body).send().await.unwrap().json().await.unwrap()
+    http.post(format!("{}{path}", url(port)))
+        .json(&body)
+        .send()
+        .await
+        .unwrap()
+        .json()
+        .await
+        .unwrap()
 }
 
 async fn server() -> ServerChild {
     let scope = Scope::Cluster("ready".into());
-    ServerChild::start(&ETCD, &[], async |ports| lock(EtcdClient::Json, &[url(ports[0])]).release(&scope, "a").await.is_ok()).await
+    ServerChild::start(&ETCD, &[], async |ports| {
+        lock(EtcdClient::Json, &[url(ports[0])])
+            .release(&scope, "a")
+            .await
+            .is_ok()
+    })
+    .await
 }
 
 /// Returns the lease of the scope's only holder.
 async fn lease_of(port: u16, scope: &Scope) -> String {
     let key = format!("{}/", scope_key("picket/locks", scope));
     let end = format!("{}0", key.trim_end_matches('/'));
-    let found = post(port, "/v3/kv/range", json!({ "key": BASE64.encode(&key), "range_end": BASE64.encode(end) })).await;
-    found["kvs"][0]["lease"].as_str().expect("the lock is held").to_owned()
+    let found = post(
+        port,
+        "/v3/kv/range",
+        json!({ "key": BASE64.encode(&key), "range_end": BASE64.encode(end) }),
+    )
+    .await;
+    found["kvs"][0]["lease"]
+        .as_str()
+        .expect("the lock is held")
+        .to_owned()
 }
 
 struct Fixture(ServerChild, EtcdClient);
@@ -78,8 +121,12 @@ impl LockFixture for Fixture {
     async fn revoke(&self, scope: &Scope) {
         let key = format!("{}/", scope_key("picket/locks", scope));
         let end = format!("{}0", key.trim_end_matches('/'));
-        let deleted =
-            post(self.0.port(0), "/v3/kv/deleterange", json!({ "key": BASE64.encode(&key), "range_end": BASE64.encode(end) })).await;
+        let deleted = post(
+            self.0.port(0),
+            "/v3/kv/deleterange",
+            json!({ "key": BASE64.encode(&key), "range_end": BASE64.encode(end) }),
+        )
+        .await;
         assert_eq!(deleted["deleted"], "1");
     }
 
@@ -94,69 +141,140 @@ async fn conforms(client: EtcdClient) {
 
 async fn revoking_lease_loses_lock(client: EtcdClient) {
     let server = server().await;
-    let (lock, scope) = (self::lock(client, &[url(server.port(0))]), Scope::Cluster("east".into()));
-    lock.acquire(&scope, "a", 60_000).await.unwrap().expect("free");
+    let (lock, scope) = (
+        self::lock(client, &[url(server.port(0))]),
+        Scope::Cluster("east".into()),
+    );
+    lock.acquire(&scope, "a", 60_000)
+        .await
+        .unwrap()
+        .expect("free");
     let lease = lease_of(server.port(0), &scope).await;
     post(server.port(0), "/v3/lease/revoke", json!({ "ID": lease })).await;
     assert!(!lock.renew(&scope, "a", 60_000).await.unwrap());
     assert_eq!(lock.remaining_ms(&scope, "a"), 0);
 }
 
-/// The server's lock API uses the same protocol as `etcdctl lock` and the mutexes of etcd's clients.
+/// The server's lock API uses the same protocol as `etcdctl lock` and the mutexes of etcd's
+/// clients.
 async fn is_exclusive_with_native_etcd_locks(client: EtcdClient) {
     let server = server().await;
     let port = server.port(0);
-    let (lock, scope) = (self::lock(client, &[url(server.port(0))]), Scope::Namespace("east".into(), "shop".into()));
+    let (lock, scope) = (
+        self::lock(client, &[url(server.port(0))]),
+        Scope::Namespace("east".into(), "shop".into()),
+    );
     let name = BASE64.encode(scope_key("picket/locks", &scope));
     let lease = post(port, "/v3/lease/grant", json!({ "TTL": "60" })).await["ID"].clone();
-    let theirs = post(port, "/v3/lock/lock", json!({ "name": name, "lease": lease })).await["key"].clone();
-    assert!(lock.acquire(&scope, "a", 60_000).await.unwrap().is_none(), "theirs excludes ours");
+    let theirs = post(
+        port,
+        "/v3/lock/lock",
+        json!({ "name": name, "lease": lease }),
+    )
+    .await["key"]
+        .clone();
+    assert!(
+        lock.acquire(&scope, "a", 60_000).await.unwrap().is_none(),
+        "theirs excludes ours"
+    );
     post(port, "/v3/lock/unlock", json!({ "key": theirs })).await;
-    lock.acquire(&scope, "a", 60_000).await.unwrap().expect("free again");
-    let waiting = tokio::spawn(post(port, "/v3/lock/lock", json!({ "name": name, "lease": lease })));
+    lock.acquire(&scope, "a", 60_000)
+        .await
+        .unwrap()
+        .expect("free again");
+    let waiting = tokio::spawn(post(
+        port,
+        "/v3/lock/lock",
+        json!({ "name": name, "lease": lease }),
+    ));
     let deadline = Instant::now() + Duration::from_secs(30);
     // Waits until the other client's request is queued.
     loop {
         let key = format!("{}/", scope_key("picket/locks", &scope));
         let end = format!("{}0", key.trim_end_matches('/'));
-        let found = post(port, "/v3/kv/range", json!({ "key": BASE64.encode(&key), "range_end": BASE64.encode(end) })).await;
+        let found = post(
+            port,
+            "/v3/kv/range",
+            json!({ "key": BASE64.encode(&key), "range_end": BASE64.encode(end) }),
+        )
+        .await;
         if found["count"] == "2" {
             break;
         }
         assert!(Instant::now() < deadline, "{found}");
     }
-    assert!(lock.renew(&scope, "a", 60_000).await.unwrap(), "a waiting client does not affect the holder");
+    assert!(
+        lock.renew(&scope, "a", 60_000).await.unwrap(),
+        "a waiting client does not affect the holder"
+    );
     assert!(!waiting.is_finished(), "ours excludes theirs");
     lock.release(&scope, "a").await.unwrap();
-    assert!(waiting.await.unwrap()["key"].is_string(), "the waiting client gets the lock after the release");
+    assert!(
+        waiting.await.unwrap()["key"].is_string(),
+        "the waiting client gets the lock after the release"
+    );
 }
 
 async fn fails_over_to_next_member(client: EtcdClient) {
     let server = server().await;
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     // One endpoint refuses the connection. The other accepts it and never responds.
-    let refusing = url(std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port());
+    let refusing = url(std::net::TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port());
     let silent = url(nobody.local_addr().unwrap().port());
-    let lock = EtcdLock::new(client, &[refusing, silent, url(server.port(0))], &Access::default(), settings()).unwrap();
+    let lock = EtcdLock::new(
+        client,
+        &[refusing, silent, url(server.port(0))],
+        &Access::default(),
+        settings(),
+    )
+    .unwrap();
     let scope = Scope::Cluster("east".into());
     assert!(lock.acquire(&scope, "a", 60_000).await.unwrap().is_some());
 }
 
 async fn times_out_on_unresponsive_server(client: EtcdClient) {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let settings = LockSettings { call_timeout: Duration::from_millis(200), ..LockSettings::default() };
-    let lock = EtcdLock::new(client, &[url(silent.local_addr().unwrap().port())], &Access::default(), settings).unwrap();
-    let error = lock.acquire(&Scope::Cluster("east".into()), "a", 60_000).await.unwrap_err();
-    assert!(matches!(error, PortError::Timeout { .. } | PortError::Unavailable { .. }), "{error}");
+    let settings = LockSettings {
+        call_timeout: Duration::from_millis(200),
+        ..LockSettings::default()
+    };
+    let lock = EtcdLock::new(
+        client,
+        &[url(silent.local_addr().unwrap().port())],
+        &Access::default(),
+        settings,
+    )
+    .unwrap();
+    let error = lock
+        .acquire(&Scope::Cluster("east".into()), "a", 60_000)
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(
+            error,
+            PortError::Timeout { .. } | PortError::Unavailable { .. }
+        ),
+        "{error}"
+    );
 }
 
 async fn reauthenticates_after_token_expires(client: EtcdClient) {
     let server = server().await;
     let port = server.port(0);
     for (path, body) in [
-        ("/v3/auth/user/add", json!({ "name": "root", "password": "hush" })),
+        (
+            "/v3/auth/user/add",
+            json!({ "name": "root", "password": "hush" }),
+        ),
         ("/v3/auth/role/add", json!({ "name": "root" })),
-        ("/v3/auth/user/grant", json!({ "user": "root", "role": "root" })),
+        (
+            "/v3/auth/user/grant",
+            json!({ "user": "root", "role": "root" }),
+        ),
         ("/v3/auth/enable", json!({})),
     ] {
         let answer = post(port, path, body).await;
@@ -164,16 +282,31 @@ async fn reauthenticates_after_token_expires(client: EtcdClient) {
     }
     let scope = Scope::Cluster("east".into());
     let with = |password: &str| {
-        let access = Access { account: Some(("root".into(), password.into())), ..Access::default() };
+        let access = Access {
+            account: Some(("root".into(), password.into())),
+            ..Access::default()
+        };
         EtcdLock::new(client, &[url(port)], &access, settings()).unwrap()
     };
     let lock = with("hush");
     assert!(lock.acquire(&scope, "a", 60_000).await.unwrap().is_some());
     // A change of accounts invalidates all tokens.
-    let token = post(port, "/v3/auth/authenticate", json!({ "name": "root", "password": "hush" })).await["token"].clone();
+    let token = post(
+        port,
+        "/v3/auth/authenticate",
+        json!({ "name": "root", "password": "hush" }),
+    )
+    .await["token"]
+        .clone();
     let http = picket_http::client().no_proxy().build().unwrap();
-    let add = http.post(format!("{}/v3/auth/user/add", url(port))).json(&json!({ "name": "guest", "password": "g" }));
-    let added = add.header("Authorization", token.as_str().unwrap()).send().await.unwrap();
+    let add = http
+        .post(format!("{}/v3/auth/user/add", url(port)))
+        .json(&json!({ "name": "guest", "password": "g" }));
+    let added = add
+        .header("Authorization", token.as_str().unwrap())
+        .send()
+        .await
+        .unwrap();
     assert!(added.status().is_success());
     assert!(lock.renew(&scope, "a", 60_000).await.unwrap());
     for stranger in [self::lock(client, &[url(port)]), with("guess")] {
@@ -186,35 +319,86 @@ async fn presents_client_certificate(client: EtcdClient) {
     const SECURE: ServerProgram = ServerProgram {
         arguments: |folder, ports| {
             let file = |name: &str| folder.join(name).to_string_lossy().into_owned();
-            let (client, peer) = (format!("https://127.0.0.1:{}", ports[0]), format!("http://127.0.0.1:{}", ports[1]));
+            let (client, peer) = (
+                format!("https://127.0.0.1:{}", ports[0]),
+                format!("http://127.0.0.1:{}", ports[1]),
+            );
             let (data, initial) = (file("data"), format!("one={peer}"));
             let advertised = format!("https://localhost:{}", ports[0]);
-            ["--name", "one", "--data-dir", &data, "--listen-client-urls", &client, "--advertise-client-urls", &advertised]
-                .into_iter()
-                .chain(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer, "--initial-cluster", &initial])
-                .chain(["--cert-file", &file("server.pem"), "--key-file", &file("server.key")])
-                .chain(["--client-cert-auth", "--trusted-ca-file", &file("ca.pem")])
-                .map(str::to_owned)
-                .collect()
+            [
+                "--name",
+                "one",
+                "--data-dir",
+                &data,
+                "--listen-client-urls",
+                &client,
+                "--advertise-client-urls",
+                &advertised,
+            ]
+            .into_iter()
+            .chain([
+                "--listen-peer-urls",
+                &peer,
+                "--initial-advertise-peer-urls",
+                &peer,
+                "--initial-cluster",
+                &initial,
+            ])
+            .chain([
+                "--cert-file",
+                &file("server.pem"),
+                "--key-file",
+                &file("server.key"),
+            ])
+            .chain(["--client-cert-auth", "--trusted-ca-file", &file("ca.pem")])
+            .map(str::to_owned)
+            .collect()
         },
         ..ETCD
     };
     let pki = TestPki::generate();
     let secure = |port: u16, identity_pem| {
-        let access = Access { account: None, ca_pem: Some(pki.ca.clone().into_bytes()), identity_pem };
-        EtcdLock::new(client, &[format!("https://localhost:{port}")], &access, settings()).unwrap()
+        let access = Access {
+            account: None,
+            ca_pem: Some(pki.ca.clone().into_bytes()),
+            identity_pem,
+        };
+        EtcdLock::new(
+            client,
+            &[format!("https://localhost:{port}")],
+            &access,
+            settings(),
+        )
+        .unwrap()
     };
     let scope = Scope::Cluster("east".into());
-    let ready = async |ports: &[u16]| secure(ports[0], Some(pki.identity())).release(&scope, "a").await.is_ok();
+    let ready = async |ports: &[u16]| {
+        secure(ports[0], Some(pki.identity()))
+            .release(&scope, "a")
+            .await
+            .is_ok()
+    };
     let server = ServerChild::start(&SECURE, &pki.files(), ready).await;
-    assert!(secure(server.port(0), Some(pki.identity())).acquire(&scope, "a", 60_000).await.unwrap().is_some());
-    let error = secure(server.port(0), None).acquire(&scope, "b", 60_000).await.unwrap_err();
+    assert!(
+        secure(server.port(0), Some(pki.identity()))
+            .acquire(&scope, "a", 60_000)
+            .await
+            .unwrap()
+            .is_some()
+    );
+    let error = secure(server.port(0), None)
+        .acquire(&scope, "b", 60_000)
+        .await
+        .unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
 }
 
 async fn rejects_invalid_settings(client: EtcdClient) {
     assert!(EtcdLock::new(client, &[], &Access::default(), settings()).is_err());
-    let access = Access { ca_pem: Some(b"nothing".to_vec()), ..Access::default() };
+    let access = Access {
+        ca_pem: Some(b"nothing".to_vec()),
+        ..Access::default()
+    };
     let error = EtcdLock::new(client, &[url(1)], &access, settings()).unwrap_err();
     assert!(error.to_string().contains("CA"), "{error}");
 }

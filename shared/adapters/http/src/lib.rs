@@ -1,4 +1,5 @@
-//! The HTTP client for all external systems: safe defaults, bounded responses, and errors without secrets.
+//! The HTTP client for all external systems: safe defaults, bounded responses, and errors without
+//! secrets.
 
 use reqwest::header::HeaderMap;
 use reqwest::{Certificate, ClientBuilder, RequestBuilder, Url};
@@ -8,16 +9,24 @@ use std::time::Duration;
 /// Longer than any deadline.
 const RETRY_AFTER_MAX_S: f64 = 3600.0;
 
-/// Returns a client that follows no redirects, which could lead credentials to another host. It never resends a request, because only the caller knows whether that is safe.
+/// Returns a client that follows no redirects, which could lead credentials to another host. It
+/// never resends a request, because only the caller knows whether that is safe.
 pub fn client() -> ClientBuilder {
     // This fails only if a provider is installed already.
     _ = rustls::crypto::ring::default_provider().install_default();
-    reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).retry(reqwest::retry::never()).user_agent("picket")
+    reqwest::Client::builder()
+        .redirect(reqwest::redirect::Policy::none())
+        .retry(reqwest::retry::never())
+        .user_agent("picket")
 }
 
 /// Like [`client`], but bypasses the proxy for a server on this machine.
 pub fn client_for(server: &Url) -> ClientBuilder {
-    if is_loopback(server) { client().no_proxy() } else { client() }
+    if is_loopback(server) {
+        client().no_proxy()
+    } else {
+        client()
+    }
 }
 
 #[must_use]
@@ -28,7 +37,9 @@ pub fn is_loopback(url: &Url) -> bool {
 /// Parses a PEM bundle with at least one certificate.
 pub fn ca_certificates(pem: &[u8]) -> Result<Vec<Certificate>, String> {
     match Certificate::from_pem_bundle(pem) {
-        Ok(certificates) if certificates.is_empty() => Err("the CA file contains no certificate".to_owned()),
+        Ok(certificates) if certificates.is_empty() => {
+            Err("the CA file contains no certificate".to_owned())
+        }
         parsed => parsed.map_err(|error| format!("the CA cannot be read: {}", describe(error))),
     }
 }
@@ -45,13 +56,19 @@ pub struct Response {
 impl Response {
     /// Reads at most `max_bytes` of the body.
     pub async fn read(mut source: reqwest::Response, max_bytes: usize) -> reqwest::Result<Self> {
-        let mut response = Self { status: source.status().as_u16(), headers: std::mem::take(source.headers_mut()), ..Self::default() };
+        let mut response = Self {
+            status: source.status().as_u16(),
+            headers: std::mem::take(source.headers_mut()),
+            ..Self::default()
+        };
         while !response.is_truncated
             && let Some(chunk) = source.chunk().await?
         {
             let room = max_bytes - response.body.len();
             response.is_truncated = chunk.len() > room;
-            response.body.extend_from_slice(&chunk[..chunk.len().min(room)]);
+            response
+                .body
+                .extend_from_slice(&chunk[..chunk.len().min(room)]);
         }
         Ok(response)
     }
@@ -73,7 +90,9 @@ impl Response {
             let number: f64 = self.header(name)?.trim().parse().ok()?;
             (number.is_finite() && number >= 0.0).then_some(number)
         };
-        let seconds = number("retry-after-ms").map(|ms| ms / 1000.0).or_else(|| number("retry-after"))?;
+        let seconds = number("retry-after-ms")
+            .map(|ms| ms / 1000.0)
+            .or_else(|| number("retry-after"))?;
         Some(Duration::from_secs_f64(seconds.min(RETRY_AFTER_MAX_S)))
     }
 }
@@ -88,7 +107,10 @@ pub async fn send(request: RequestBuilder, max_bytes: usize) -> reqwest::Result<
 pub fn describe(error: reqwest::Error) -> String {
     let error: &dyn Error = &error.without_url();
     let causes = std::iter::successors(Some(error), |&error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+    causes
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(": ")
 }
 
 #[cfg(test)]
@@ -113,7 +135,10 @@ mod tests {
     async fn truncates_only_above_the_limit() {
         for (max_bytes, is_truncated) in [(10, false), (9, true)] {
             let response = request("/text", max_bytes).await.unwrap();
-            assert_eq!((response.body.len(), response.is_truncated), (max_bytes, is_truncated));
+            assert_eq!(
+                (response.body.len(), response.is_truncated),
+                (max_bytes, is_truncated)
+            );
         }
     }
 
@@ -125,7 +150,10 @@ mod tests {
     #[tokio::test]
     async fn describes_the_cause_without_the_url() {
         let message = describe(request("/hangs?token=hush", 10).await.unwrap_err());
-        assert!(message.contains("timed out") && !message.contains("hush"), "{message}");
+        assert!(
+            message.contains("timed out") && !message.contains("hush"),
+            "{message}"
+        );
     }
 
     #[test]

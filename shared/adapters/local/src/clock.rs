@@ -5,9 +5,11 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Computes event time as `event0 + (real - real0) * speed`. A clock that starts now at speed 1 equals the wall clock.
+/// Computes event time as `event0 + (real - real0) * speed`. A clock that starts now at speed 1
+/// equals the wall clock.
 ///
-/// It reads the wall clock instead of a monotonic clock, because all processes of a run must agree on the time.
+/// It reads the wall clock instead of a monotonic clock, because all processes of a run must agree
+/// on the time.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub struct RunClock {
     event0_ms: i64,
@@ -18,7 +20,8 @@ pub struct RunClock {
 /// An error from parsing a run clock.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{text}` is not a valid run clock: expected EVENT0_MS,REAL0_MS,SPEED with a speed above 0 (as `RunClock::to_env_string` writes it)"
+    "`{text}` is not a valid run clock: expected EVENT0_MS,REAL0_MS,SPEED with a speed above 0 \
+     (as `RunClock::to_env_string` writes it)"
 )]
 pub struct ParseClockError {
     pub text: String,
@@ -31,18 +34,30 @@ impl RunClock {
     /// Panics if `speed` is not a positive number, because no deadline would ever expire.
     #[must_use]
     pub fn new(event0: Timestamp, speed: f64) -> Self {
-        assert!(speed.is_finite() && speed > 0.0, "a run clock needs a speed above 0, not {speed}");
-        Self { event0_ms: event0.0, real0_ms: real_now_ms(), speed }
+        assert!(
+            speed.is_finite() && speed > 0.0,
+            "a run clock needs a speed above 0, not {speed}"
+        );
+        Self {
+            event0_ms: event0.0,
+            real0_ms: real_now_ms(),
+            speed,
+        }
     }
 
     /// Returns a clock that equals the wall clock.
     #[must_use]
     pub fn real() -> Self {
         let now = real_now_ms();
-        Self { event0_ms: now, real0_ms: now, speed: 1.0 }
+        Self {
+            event0_ms: now,
+            real0_ms: now,
+            speed: 1.0,
+        }
     }
 
-    /// Reads the clock from an environment variable. Returns the wall clock if the variable is not set.
+    /// Reads the clock from an environment variable. Returns the wall clock if the variable is not
+    /// set.
     ///
     /// # Errors
     /// Returns [`ParseClockError`] if the value is invalid.
@@ -50,7 +65,9 @@ impl RunClock {
         match std::env::var(variable) {
             Ok(text) => text.parse(),
             Err(std::env::VarError::NotPresent) => Ok(Self::real()),
-            Err(std::env::VarError::NotUnicode(raw)) => Err(ParseClockError { text: raw.to_string_lossy().into_owned() }),
+            Err(std::env::VarError::NotUnicode(raw)) => Err(ParseClockError {
+                text: raw.to_string_lossy().into_owned(),
+            }),
         }
     }
 
@@ -77,7 +94,8 @@ impl RunClock {
     #[must_use]
     pub fn real_ms_for(&self, event_ms: i64) -> i64 {
         let event = event_ms.saturating_sub(self.event0_ms) as f64;
-        self.real0_ms.saturating_add((event / self.speed).ceil() as i64)
+        self.real0_ms
+            .saturating_add((event / self.speed).ceil() as i64)
     }
 
     /// Returns the real time to wait until `event`, or zero if it has passed.
@@ -104,7 +122,9 @@ impl FromStr for RunClock {
     type Err = ParseClockError;
 
     fn from_str(text: &str) -> Result<Self, ParseClockError> {
-        let bad = || ParseClockError { text: text.to_owned() };
+        let bad = || ParseClockError {
+            text: text.to_owned(),
+        };
         let mut parts = text.split(',').map(str::trim);
         let event0_ms = parts.next().and_then(|p| p.parse().ok()).ok_or_else(bad)?;
         let real0_ms = parts.next().and_then(|p| p.parse().ok()).ok_or_else(bad)?;
@@ -112,7 +132,11 @@ impl FromStr for RunClock {
         if parts.next().is_some() || !speed.is_finite() || speed <= 0.0 {
             return Err(bad());
         }
-        Ok(Self { event0_ms, real0_ms, speed })
+        Ok(Self {
+            event0_ms,
+            real0_ms,
+            speed,
+        })
     }
 }
 
@@ -123,7 +147,9 @@ pub fn wall_clock() -> Timestamp {
 
 fn real_now_ms() -> i64 {
     // A clock set before 1970 is treated as 0.
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX))
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX))
 }
 
 #[cfg(test)]
@@ -140,7 +166,11 @@ mod tests {
 
     #[test]
     fn real_time_of_an_event_is_the_inverse_of_event_time() {
-        let clock = RunClock { event0_ms: 5_000, real0_ms: 100_000, speed: 10.0 };
+        let clock = RunClock {
+            event0_ms: 5_000,
+            real0_ms: 100_000,
+            speed: 10.0,
+        };
         assert_eq!(clock.real_ms_for(5_000), 100_000);
         assert_eq!(clock.real_ms_for(15_000), 101_000);
         assert_eq!(clock.at(Timestamp(101_000)), Timestamp(15_000));
@@ -150,7 +180,13 @@ mod tests {
     #[test]
     fn rejects_invalid_clock() {
         for text in ["", "1,2", "1,2,0", "1,2,-1", "1,2,NaN", "1,2,3,4", "a,b,c"] {
-            assert_eq!(text.parse::<RunClock>(), Err(ParseClockError { text: text.to_owned() }), "{text}");
+            assert_eq!(
+                text.parse::<RunClock>(),
+                Err(ParseClockError {
+                    text: text.to_owned()
+                }),
+                "{text}"
+            );
         }
     }
 }

@@ -11,14 +11,19 @@ use std::collections::BTreeMap;
 /// Returns a test batch with a single gauge.
 #[must_use]
 pub fn batch(cluster: &str, value: u32) -> SignalBatch {
-    let resource = Resource { service: ServiceId::new(cluster, "shop", "cart"), ..Resource::default() };
+    let resource = Resource {
+        service: ServiceId::new(cluster, "shop", "cart"),
+        ..Resource::default()
+    };
     let point = MetricPoint {
         resource,
         name: "queue.length".into(),
         unit: "1".into(),
         attributes: BTreeMap::new(),
         at: Timestamp(i64::from(value)),
-        value: MetricValue::Gauge { value: f64::from(value) },
+        value: MetricValue::Gauge {
+            value: f64::from(value),
+        },
     };
     SignalBatch {
         cluster: cluster.into(),
@@ -35,26 +40,53 @@ pub fn batch(cluster: &str, value: u32) -> SignalBatch {
 /// Panics if the delivery contains anything else.
 #[must_use]
 pub fn value(delivery: &Delivery) -> u32 {
-    match delivery.batch.as_ref().map(|batch| batch.signals.as_slice()) {
-        Ok([Signal::Metric(MetricPoint { value: MetricValue::Gauge { value }, .. })]) => *value as u32,
+    match delivery
+        .batch
+        .as_ref()
+        .map(|batch| batch.signals.as_slice())
+    {
+        Ok(
+            [
+                Signal::Metric(MetricPoint {
+                    value: MetricValue::Gauge { value },
+                    ..
+                }),
+            ],
+        ) => *value as u32,
         other => panic!("not a batch of one gauge: {other:?}"),
     }
 }
 
 fn from(durable: &str, filter: &str) -> Subscription {
-    Subscription { durable: durable.into(), filter: filter.into() }
+    Subscription {
+        durable: durable.into(),
+        filter: filter.into(),
+    }
 }
 
 async fn publish<B: Bus>(bus: &B, cluster: &str, values: std::ops::RangeInclusive<u32>) {
     for n in values {
-        bus.publish(&batch(cluster, n), &Digest::of(format!("{cluster}-{n}").as_bytes())).await.expect("publish");
+        bus.publish(
+            &batch(cluster, n),
+            &Digest::of(format!("{cluster}-{n}").as_bytes()),
+        )
+        .await
+        .expect("publish");
     }
 }
 
 async fn pull<B: Bus>(bus: &B, from: &Subscription, max: usize) -> (Vec<u32>, u64) {
     let deliveries = bus.pull(from, max, 2_000).await.expect("pull");
-    assert!(deliveries.windows(2).all(|pair| pair[0].sequence < pair[1].sequence), "sequences MUST rise");
-    (deliveries.iter().map(value).collect(), deliveries.last().map_or(0, |d| d.sequence))
+    assert!(
+        deliveries
+            .windows(2)
+            .all(|pair| pair[0].sequence < pair[1].sequence),
+        "sequences MUST rise"
+    );
+    (
+        deliveries.iter().map(value).collect(),
+        deliveries.last().map_or(0, |d| d.sequence),
+    )
 }
 
 /// Runs the suite for [`Bus`]. The bus must be empty.
@@ -70,15 +102,29 @@ pub async fn bus<B: Bus>(bus: &B) {
 
 async fn delivers_unacknowledged_in_order<B: Bus>(bus: &B) {
     let reader = from("suite-order", "telemetry.order.>");
-    assert_eq!(bus.pull(&reader, 8, 20).await.expect("pull"), vec![], "an empty bus MUST give nothing after the wait");
+    assert_eq!(
+        bus.pull(&reader, 8, 20).await.expect("pull"),
+        vec![],
+        "an empty bus MUST give nothing after the wait"
+    );
     publish(bus, "order", 1..=6).await;
     let (values, last) = pull(bus, &reader, 4).await;
     assert_eq!(values, [1, 2, 3, 4]);
-    assert_eq!(pull(bus, &reader, 2).await.0, [1, 2], "unacknowledged batches MUST be redelivered");
+    assert_eq!(
+        pull(bus, &reader, 2).await.0,
+        [1, 2],
+        "unacknowledged batches MUST be redelivered"
+    );
     bus.acknowledge(&reader, last).await.expect("acknowledge");
-    bus.acknowledge(&reader, last).await.expect("acknowledging twice is no error");
+    bus.acknowledge(&reader, last)
+        .await
+        .expect("acknowledging twice is no error");
     let (values, last) = pull(bus, &reader, 8).await;
-    assert_eq!(values, [5, 6], "acknowledged batches MUST NOT be redelivered");
+    assert_eq!(
+        values,
+        [5, 6],
+        "acknowledged batches MUST NOT be redelivered"
+    );
     bus.acknowledge(&reader, last).await.expect("acknowledge");
     assert_eq!(bus.pull(&reader, 8, 20).await.expect("pull"), vec![]);
 }
@@ -87,7 +133,13 @@ async fn publishes_once_per_key<B: Bus>(bus: &B) {
     for _ in 0..3 {
         publish(bus, "once", 1..=2).await;
     }
-    assert_eq!(pull(bus, &from("suite-once", "telemetry.once.>"), 9).await.0, [1, 2], "a dedupe key MUST be published once");
+    assert_eq!(
+        pull(bus, &from("suite-once", "telemetry.once.>"), 9)
+            .await
+            .0,
+        [1, 2],
+        "a dedupe key MUST be published once"
+    );
 }
 
 async fn separates_subjects_and_consumers<B: Bus>(bus: &B) {
@@ -95,38 +147,79 @@ async fn separates_subjects_and_consumers<B: Bus>(bus: &B) {
     publish(bus, "west", 3..=3).await;
     let mut recorded = batch("east", 4);
     recorded.replay = true;
-    bus.publish(&recorded, &Digest::of(b"recorded")).await.expect("publish");
+    bus.publish(&recorded, &Digest::of(b"recorded"))
+        .await
+        .expect("publish");
     let (values, last) = pull(bus, &from("suite-east", "telemetry.east.>"), 9).await;
     assert_eq!(values, [1, 2]);
-    bus.acknowledge(&from("suite-east", "telemetry.east.>"), last).await.expect("acknowledge");
-    assert_eq!(pull(bus, &from("suite-east-too", "telemetry.east.>"), 9).await.0, [1, 2], "consumers MUST NOT share acknowledgements");
-    assert_eq!(pull(bus, &from("suite-metrics", "telemetry.west.*.metrics"), 9).await.0, [3]);
+    bus.acknowledge(&from("suite-east", "telemetry.east.>"), last)
+        .await
+        .expect("acknowledge");
+    assert_eq!(
+        pull(bus, &from("suite-east-too", "telemetry.east.>"), 9)
+            .await
+            .0,
+        [1, 2],
+        "consumers MUST NOT share acknowledgements"
+    );
+    assert_eq!(
+        pull(bus, &from("suite-metrics", "telemetry.west.*.metrics"), 9)
+            .await
+            .0,
+        [3]
+    );
     assert_eq!(pull(bus, &from("suite-replay", "replay.>"), 9).await.0, [4]);
-    let other = bus.pull(&from("suite-east", "telemetry.west.>"), 9, 20).await;
-    assert!(matches!(other, Err(PortError::Refused { .. })), "a durable name MUST keep its filter: {other:?}");
+    let other = bus
+        .pull(&from("suite-east", "telemetry.west.>"), 9, 20)
+        .await;
+    assert!(
+        matches!(other, Err(PortError::Refused { .. })),
+        "a durable name MUST keep its filter: {other:?}"
+    );
 }
 
 async fn keeps_latest_value<B: Bus>(bus: &B) {
-    for (topic, text) in [("graph.east", "1"), ("graph.west", "2"), ("graph.east", "3"), ("incident.inc-1", "4")] {
+    for (topic, text) in [
+        ("graph.east", "1"),
+        ("graph.west", "2"),
+        ("graph.east", "3"),
+        ("incident.inc-1", "4"),
+    ] {
         bus.put(topic, text.as_bytes().to_vec()).await.expect("put");
     }
     let entries = bus.latest("graph.", 0).await.expect("latest");
-    let actual: Vec<_> = entries.iter().map(|w| (w.topic.as_str(), w.value.as_slice())).collect();
+    let actual: Vec<_> = entries
+        .iter()
+        .map(|w| (w.topic.as_str(), w.value.as_slice()))
+        .collect();
     assert_eq!(
         actual,
-        [("graph.west", b"2".as_slice()), ("graph.east", b"3".as_slice())],
+        [
+            ("graph.west", b"2".as_slice()),
+            ("graph.east", b"3".as_slice())
+        ],
         "only the latest value of each topic, oldest first"
     );
     let since = entries.last().expect("two values").revision;
     assert_eq!(bus.latest("graph.", since).await.expect("latest"), vec![]);
-    assert_eq!(bus.latest("gra", 0).await.expect("latest").len(), 2, "a prefix need not end at a dot");
+    assert_eq!(
+        bus.latest("gra", 0).await.expect("latest").len(),
+        2,
+        "a prefix need not end at a dot"
+    );
     assert_eq!(bus.latest("", 0).await.expect("latest").len(), 3);
     bus.put("graph.west", b"5".to_vec()).await.expect("put");
     let newer = bus.latest("graph.", since).await.expect("latest");
     assert_eq!(newer.len(), 1);
-    assert!(newer[0].value == b"5" && newer[0].revision > since, "a revision MUST rise with every put");
+    assert!(
+        newer[0].value == b"5" && newer[0].revision > since,
+        "a revision MUST rise with every put"
+    );
     for bad in ["", ".", "a..b", "a b", "graph.*", ">"] {
-        assert!(matches!(bus.put(bad, vec![]).await, Err(PortError::Refused { .. })), "`{bad}` MUST be refused as a topic");
+        assert!(
+            matches!(bus.put(bad, vec![]).await, Err(PortError::Refused { .. })),
+            "`{bad}` MUST be refused as a topic"
+        );
     }
 }
 
@@ -149,7 +242,11 @@ pub async fn audit_log<L: AuditLog>(log: &L) {
         assert_eq!(record.entry, entry);
         appended.push(record);
     }
-    assert_eq!(log.read(1, 10).await.expect("read"), appended, "records MUST read back as they were appended");
+    assert_eq!(
+        log.read(1, 10).await.expect("read"),
+        appended,
+        "records MUST read back as they were appended"
+    );
     assert_eq!(log.read(3, 2).await.expect("read"), appended[2..4]);
     assert_eq!(log.read(6, 2).await.expect("read"), vec![]);
     assert_eq!(verify(&appended).expect("the chain MUST verify").0, 5);

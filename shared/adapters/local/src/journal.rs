@@ -19,11 +19,17 @@ pub struct FileJournal {
 const MARKS: &str = "high-water-marks.json";
 
 fn damaged(path: &Path, why: impl ToString) -> PortError {
-    PortError::Damaged { what: path.display().to_string(), why: why.to_string() }
+    PortError::Damaged {
+        what: path.display().to_string(),
+        why: why.to_string(),
+    }
 }
 
 fn unavailable(path: &Path, why: &std::io::Error) -> PortError {
-    PortError::Unavailable { what: path.display().to_string(), why: why.to_string() }
+    PortError::Unavailable {
+        what: path.display().to_string(),
+        why: why.to_string(),
+    }
 }
 
 impl FileJournal {
@@ -40,12 +46,18 @@ impl FileJournal {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => BTreeMap::new(),
             Err(error) => return Err(unavailable(&path, &error)),
         };
-        Ok(Self { folder, marks: Mutex::new(marks) })
+        Ok(Self {
+            folder,
+            marks: Mutex::new(marks),
+        })
     }
 
     /// Replaces a file atomically, so that a crash leaves either the old or the new content.
     fn replace(&self, name: &str, bytes: &[u8]) -> PortResult<()> {
-        let (path, temporary) = (self.folder.join(name), self.folder.join(format!("{name}.new")));
+        let (path, temporary) = (
+            self.folder.join(name),
+            self.folder.join(format!("{name}.new")),
+        );
         let write = || {
             let mut file = File::create(&temporary)?;
             file.write_all(bytes)?;
@@ -57,7 +69,10 @@ impl FileJournal {
     }
 
     fn file_of(entry: &EntryId) -> String {
-        format!("{}.entry.json", picket_core::signal::clean_token(entry.as_str()))
+        format!(
+            "{}.entry.json",
+            picket_core::signal::clean_token(entry.as_str())
+        )
     }
 }
 
@@ -69,8 +84,11 @@ impl Journal for FileJournal {
 
     async fn open_entries(&self) -> PortResult<Vec<JournalEntry>> {
         let listing = fs::read_dir(&self.folder).map_err(|e| unavailable(&self.folder, &e))?;
-        let mut paths: Vec<_> =
-            listing.filter_map(Result::ok).map(|f| f.path()).filter(|p| p.to_string_lossy().ends_with(".entry.json")).collect();
+        let mut paths: Vec<_> = listing
+            .filter_map(Result::ok)
+            .map(|f| f.path())
+            .filter(|p| p.to_string_lossy().ends_with(".entry.json"))
+            .collect();
         paths.sort();
         paths
             .into_iter()
@@ -84,13 +102,18 @@ impl Journal for FileJournal {
     async fn forget(&self, entry: &EntryId) -> PortResult<()> {
         let path = self.folder.join(Self::file_of(entry));
         match fs::remove_file(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(unavailable(&path, &error)),
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                Err(unavailable(&path, &error))
+            }
             _ => Ok(()),
         }
     }
 
     async fn raise(&self, scope: &Scope, token: FencingToken) -> PortResult<bool> {
-        let mut marks = self.marks.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut marks = self
+            .marks
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner);
         match marks.get(scope) {
             Some(seen) if *seen > token => return Ok(false),
             Some(seen) if *seen == token => return Ok(true),
@@ -141,9 +164,18 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let scope = Scope::Namespace("east".into(), "shop".into());
         let service = ServiceId::new("east", "shop", "cart");
-        let before =
-            TargetSnapshot { object: ObjectRef::default(), resource_version: "7".into(), token: None, content: serde_json::Value::Null };
-        let work = Work::Do { action: Action { service, remediation: Remediation::RolloutRestart } };
+        let before = TargetSnapshot {
+            object: ObjectRef::default(),
+            resource_version: "7".into(),
+            token: None,
+            content: serde_json::Value::Null,
+        };
+        let work = Work::Do {
+            action: Action {
+                service,
+                remediation: Remediation::RolloutRestart,
+            },
+        };
         let entry = JournalEntry {
             claim: ClaimRequest {
                 entry: "act-1".into(),
@@ -164,9 +196,15 @@ mod tests {
         assert!(journal.raise(&scope, FencingToken(3)).await.unwrap());
         journal.write(&entry).await.unwrap();
         let again = FileJournal::open(folder.path()).unwrap();
-        assert!(!again.raise(&scope, FencingToken(2)).await.unwrap(), "a lower token is refused after a restart");
+        assert!(
+            !again.raise(&scope, FencingToken(2)).await.unwrap(),
+            "a lower token is refused after a restart"
+        );
         assert!(again.raise(&scope, FencingToken(3)).await.unwrap());
-        assert_eq!(again.open_entries().await.unwrap(), std::slice::from_ref(&entry));
+        assert_eq!(
+            again.open_entries().await.unwrap(),
+            std::slice::from_ref(&entry)
+        );
         again.forget(entry.entry()).await.unwrap();
         again.forget(entry.entry()).await.unwrap();
         assert_eq!(again.open_entries().await.unwrap(), []);

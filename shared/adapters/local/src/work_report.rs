@@ -17,11 +17,15 @@ struct Pauses {
     failed: Duration,
 }
 
-const PAUSES: Pauses = Pauses { sent: Duration::from_millis(REPORT_EVERY_MS), failed: Duration::from_secs(1) };
+const PAUSES: Pauses = Pauses {
+    sent: Duration::from_millis(REPORT_EVERY_MS),
+    failed: Duration::from_secs(1),
+};
 
 /// Sets the metric for the component's last successful step. `at` is wall-clock time.
 pub fn measure(part: &Part, at: Timestamp) {
-    metrics::gauge!("picket_part_last_success_timestamp_seconds", "part" => part.to_string()).set(at.0 as f64 / 1000.0);
+    metrics::gauge!("picket_part_last_success_timestamp_seconds", "part" => part.to_string())
+        .set(at.0 as f64 / 1000.0);
 }
 
 /// Publishes reports on the bus. A newer report replaces one that is not yet sent.
@@ -31,9 +35,15 @@ pub struct BusReporter {
 }
 
 impl BusReporter {
-    /// Reports as `part` until the reporter is dropped. `bus` opens the connection and is retried in the background, so a component that needs no bus can work without one. Call this inside a Tokio runtime.
+    /// Reports as `part` until the reporter is dropped. `bus` opens the connection and is retried
+    /// in the background, so a component that needs no bus can work without one. Call this inside a
+    /// Tokio runtime.
     #[must_use]
-    pub fn start<B, F>(part: Part, instance: String, bus: impl FnMut() -> F + Send + 'static) -> Self
+    pub fn start<B, F>(
+        part: Part,
+        instance: String,
+        bus: impl FnMut() -> F + Send + 'static,
+    ) -> Self
     where
         B: Bus + 'static,
         F: Future<Output = PortResult<B>> + Send + 'static,
@@ -85,7 +95,11 @@ async fn send<B: Bus, F: Future<Output = PortResult<B>> + Send>(
 }
 
 async fn publish<B: Bus>(bus: &B, report: &PartReport) -> PortResult<()> {
-    bus.put(&report.part.topic(), serde_json::to_vec(report).expect("plain data")).await
+    bus.put(
+        &report.part.topic(),
+        serde_json::to_vec(report).expect("plain data"),
+    )
+    .await
 }
 
 #[cfg(test)]
@@ -93,15 +107,25 @@ mod tests {
     use super::*;
     use crate::in_memory::InMemoryBus;
 
-    const QUICK: Pauses = Pauses { sent: Duration::from_millis(1), failed: Duration::from_millis(1) };
+    const QUICK: Pauses = Pauses {
+        sent: Duration::from_millis(1),
+        failed: Duration::from_millis(1),
+    };
 
     fn report() -> PartReport {
         PartReport::new(Part::Gateway, "host:1".into(), Timestamp(0))
     }
 
     async fn latest_report(bus: &InMemoryBus) -> (PartReport, u64) {
-        let entry = bus.latest(PartReport::TOPIC_PREFIX, 0).await.unwrap().remove(0);
-        (serde_json::from_slice(&entry.value).unwrap(), entry.revision)
+        let entry = bus
+            .latest(PartReport::TOPIC_PREFIX, 0)
+            .await
+            .unwrap()
+            .remove(0);
+        (
+            serde_json::from_slice(&entry.value).unwrap(),
+            entry.revision,
+        )
     }
 
     #[tokio::test]
@@ -128,8 +152,17 @@ mod tests {
             tries += 1;
             if tries == 1 {
                 // The component continues to work in the meantime.
-                newest.send_modify(|report| report.note(Err(&PortError::Timeout { what: "a publish".into() }), Timestamp(2)));
-                return std::future::ready(Err(PortError::Timeout { what: "the bus".into() }));
+                newest.send_modify(|report| {
+                    report.note(
+                        Err(&PortError::Timeout {
+                            what: "a publish".into(),
+                        }),
+                        Timestamp(2),
+                    )
+                });
+                return std::future::ready(Err(PortError::Timeout {
+                    what: "the bus".into(),
+                }));
             }
             std::future::ready(Ok(bus.clone()))
         };

@@ -7,12 +7,21 @@ pub(super) const PATH: &str = "/messages";
 pub(super) const VERSION: (&str, &str) = ("anthropic-version", "2023-06-01");
 const TOOL: &str = "answer";
 
-/// Name prefixes of models without structured outputs. The request forces them to call a tool whose input is the answer.
-const TOOL_CALL_MODELS: [&str; 6] =
-    ["claude-2", "claude-3", "claude-instant", "claude-sonnet-4-0", "claude-sonnet-4-2025", "claude-opus-4-2025"];
+/// Name prefixes of models without structured outputs. The request forces them to call a tool whose
+/// input is the answer.
+const TOOL_CALL_MODELS: [&str; 6] = [
+    "claude-2",
+    "claude-3",
+    "claude-instant",
+    "claude-sonnet-4-0",
+    "claude-sonnet-4-2025",
+    "claude-opus-4-2025",
+];
 
 fn answers_by_tool(model: &str) -> bool {
-    TOOL_CALL_MODELS.iter().any(|beginning| model.starts_with(beginning))
+    TOOL_CALL_MODELS
+        .iter()
+        .any(|beginning| model.starts_with(beginning))
 }
 
 pub(super) fn body(model: &str, request: &ModelRequest) -> Value {
@@ -26,7 +35,8 @@ pub(super) fn body(model: &str, request: &ModelRequest) -> Value {
         body["tools"] = json!([{ "name": TOOL, "description": "Gives the answer.", "input_schema": request.schema }]);
         body["tool_choice"] = json!({ "type": "tool", "name": TOOL });
     } else {
-        body["output_config"] = json!({ "format": { "type": "json_schema", "schema": request.schema } });
+        body["output_config"] =
+            json!({ "format": { "type": "json_schema", "schema": request.schema } });
     }
     body
 }
@@ -34,22 +44,50 @@ pub(super) fn body(model: &str, request: &ModelRequest) -> Value {
 pub(super) fn reply(model: &str, answer: &Value) -> ModelReply {
     let count = |name: &str| answer["usage"][name].as_u64().unwrap_or(0);
     let usage = answer["usage"].is_object().then(|| Usage {
-        input_tokens: count("input_tokens") + count("cache_creation_input_tokens") + count("cache_read_input_tokens"),
+        input_tokens: count("input_tokens")
+            + count("cache_creation_input_tokens")
+            + count("cache_read_input_tokens"),
         output_tokens: count("output_tokens"),
     });
     let text = match answer["stop_reason"].as_str() {
         Some("end_turn" | "stop_sequence" | "tool_use") => content(model, answer),
         Some("refusal") => Err(Unusable::Refused),
         Some("max_tokens" | "model_context_window_exceeded") => Err(Unusable::Truncated),
-        _ => Err(Unusable::Malformed { why: "unknown stop reason".to_owned() }),
+        _ => Err(Unusable::Malformed {
+            why: "unknown stop reason".to_owned(),
+        }),
     };
     ModelReply { text, usage }
 }
 
 fn content(model: &str, answer: &Value) -> Result<String, Unusable> {
-    let blocks = answer["content"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let tool_input = || blocks.iter().find(|b| b["type"] == "tool_use" && b["name"] == TOOL).map(|b| b["input"].to_string());
-    let text_blocks = || -> String { blocks.iter().filter(|b| b["type"] == "text").filter_map(|b| b["text"].as_str()).collect() };
-    let text = if answers_by_tool(model) { tool_input().unwrap_or_default() } else { text_blocks() };
-    if text.is_empty() { Err(Unusable::Malformed { why: "it is empty".to_owned() }) } else { Ok(text) }
+    let blocks = answer["content"]
+        .as_array()
+        .map(Vec::as_slice)
+        .unwrap_or_default();
+    let tool_input = || {
+        blocks
+            .iter()
+            .find(|b| b["type"] == "tool_use" && b["name"] == TOOL)
+            .map(|b| b["input"].to_string())
+    };
+    let text_blocks = || -> String {
+        blocks
+            .iter()
+            .filter(|b| b["type"] == "text")
+            .filter_map(|b| b["text"].as_str())
+            .collect()
+    };
+    let text = if answers_by_tool(model) {
+        tool_input().unwrap_or_default()
+    } else {
+        text_blocks()
+    };
+    if text.is_empty() {
+        Err(Unusable::Malformed {
+            why: "it is empty".to_owned(),
+        })
+    } else {
+        Ok(text)
+    }
 }

@@ -1,4 +1,5 @@
-//! Sends a request in the provider's format, retries with backoff and parses the response, all within one deadline.
+//! Sends a request in the provider's format, retries with backoff and parses the response, all
+//! within one deadline.
 
 use super::key::ApiKey;
 use super::{anthropic, openai};
@@ -11,7 +12,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// Includes the first attempt.
 const ATTEMPTS_MAX: u32 = 4;
-const BACKOFF: Backoff = Backoff { first_ms: 500, max_ms: 8_000 };
+const BACKOFF: Backoff = Backoff {
+    first_ms: 500,
+    max_ms: 8_000,
+};
 /// The maximum size of a response. Valid responses are much smaller.
 const RESPONSE_BYTES_MAX: usize = 256 * 1024;
 /// Anthropic's HTTP status for an overloaded API.
@@ -40,14 +44,22 @@ enum AttemptResult {
 }
 
 fn failed(why: Unusable) -> AttemptResult {
-    AttemptResult::Done(ModelReply { text: Err(why), usage: None })
+    AttemptResult::Done(ModelReply {
+        text: Err(why),
+        usage: None,
+    })
 }
 
 impl Endpoint {
     /// Retries until the model responds, an error is permanent, or `deadline` passes.
     pub(super) async fn call(&self, request: &ModelRequest, deadline: Instant) -> ModelReply {
-        let timed_out = |_| ModelReply { text: Err(Unusable::TimedOut), usage: None };
-        timeout_at(deadline, self.call_with_retries(request, deadline)).await.unwrap_or_else(timed_out)
+        let timed_out = |_| ModelReply {
+            text: Err(Unusable::TimedOut),
+            usage: None,
+        };
+        timeout_at(deadline, self.call_with_retries(request, deadline))
+            .await
+            .unwrap_or_else(timed_out)
     }
 
     async fn call_with_retries(&self, request: &ModelRequest, deadline: Instant) -> ModelReply {
@@ -65,7 +77,10 @@ impl Endpoint {
             let wait = BACKOFF.delay_after(attempt, after, (self.draw)());
             // Gives up now if the pause would end after the deadline.
             if attempt >= ATTEMPTS_MAX || Instant::now() + wait >= deadline {
-                return ModelReply { text: Err(why), usage: None };
+                return ModelReply {
+                    text: Err(why),
+                    usage: None,
+                };
             }
             sleep(wait).await;
         }
@@ -74,29 +89,57 @@ impl Endpoint {
     async fn try_once(&self, body: &Value) -> AttemptResult {
         let unreachable = |error: reqwest::Error| {
             // The message omits the URL, which may contain secrets.
-            let why = if error.is_connect() { "no connection" } else { "the connection broke" };
-            Unusable::Unavailable { why: why.to_owned() }
+            let why = if error.is_connect() {
+                "no connection"
+            } else {
+                "the connection broke"
+            };
+            Unusable::Unavailable {
+                why: why.to_owned(),
+            }
         };
         let sent_key = self.key.as_ref().map(ApiKey::reveal);
         let request = match self.provider {
             ReasonerProvider::Anthropic => {
-                let request =
-                    self.http.post(format!("{}{}", self.address, anthropic::PATH)).header(anthropic::VERSION.0, anthropic::VERSION.1);
-                sent_key.iter().fold(request, |request, key| request.header("x-api-key", sensitive(key)))
+                let request = self
+                    .http
+                    .post(format!("{}{}", self.address, anthropic::PATH))
+                    .header(anthropic::VERSION.0, anthropic::VERSION.1);
+                sent_key.iter().fold(request, |request, key| {
+                    request.header("x-api-key", sensitive(key))
+                })
             }
             _ => {
                 let request = self.http.post(format!("{}{}", self.address, openai::PATH));
                 let bearer = |key: &str| sensitive(&format!("Bearer {key}"));
-                sent_key.iter().fold(request, |request, key| request.header(reqwest::header::AUTHORIZATION, bearer(key)))
+                sent_key.iter().fold(request, |request, key| {
+                    request.header(reqwest::header::AUTHORIZATION, bearer(key))
+                })
             }
         };
         let response = match request.json(body).send().await {
             Ok(response) => response,
-            Err(error) => return AttemptResult::Retry { why: unreachable(error), after: None },
+            Err(error) => {
+                return AttemptResult::Retry {
+                    why: unreachable(error),
+                    after: None,
+                };
+            }
         };
         let status = response.status().as_u16();
-        if status == 401 && self.key.as_ref().zip(sent_key).is_some_and(|(key, refused)| key.is_renewed(&refused)) {
-            return AttemptResult::Retry { why: Unusable::Rejected { why: "status 401".to_owned() }, after: None };
+        if status == 401
+            && self
+                .key
+                .as_ref()
+                .zip(sent_key)
+                .is_some_and(|(key, refused)| key.is_renewed(&refused))
+        {
+            return AttemptResult::Retry {
+                why: Unusable::Rejected {
+                    why: "status 401".to_owned(),
+                },
+                after: None,
+            };
         }
         match picket_http::Response::read(response, RESPONSE_BYTES_MAX).await {
             Ok(response) if response.is_truncated => failed(Unusable::TooLong),
@@ -114,25 +157,45 @@ impl Endpoint {
                 ReasonerProvider::Anthropic => anthropic::reply(&self.model, &answer),
                 _ => openai::reply(&answer),
             }),
-            (200..=299, None) => failed(Unusable::Malformed { why: "the server's response is not JSON".to_owned() }),
+            (200..=299, None) => failed(Unusable::Malformed {
+                why: "the server's response is not JSON".to_owned(),
+            }),
             // A retry does not help if the account has no credit left.
-            (429, _) if code == "insufficient_quota" => failed(Unusable::Rejected { why: format!("status 429 {code}") }),
-            (429 | OVERLOADED, _) => AttemptResult::Retry { why: Unusable::RateLimited, after },
-            (408 | 500..=599, _) => AttemptResult::Retry { why: Unusable::Unavailable { why: format!("status {status}") }, after },
-            _ => failed(Unusable::Rejected { why: format!("status {status} {code}").trim_end().to_owned() }),
+            (429, _) if code == "insufficient_quota" => failed(Unusable::Rejected {
+                why: format!("status 429 {code}"),
+            }),
+            (429 | OVERLOADED, _) => AttemptResult::Retry {
+                why: Unusable::RateLimited,
+                after,
+            },
+            (408 | 500..=599, _) => AttemptResult::Retry {
+                why: Unusable::Unavailable {
+                    why: format!("status {status}"),
+                },
+                after,
+            },
+            _ => failed(Unusable::Rejected {
+                why: format!("status {status} {code}").trim_end().to_owned(),
+            }),
         }
     }
 }
 
 fn sensitive(text: &str) -> reqwest::header::HeaderValue {
-    let mut value = reqwest::header::HeaderValue::from_str(text).unwrap_or(reqwest::header::HeaderValue::from_static(""));
+    let mut value = reqwest::header::HeaderValue::from_str(text)
+        .unwrap_or(reqwest::header::HeaderValue::from_static(""));
     value.set_sensitive(true);
     value
 }
 
-/// Returns the provider's error code. The error message is not used, because it may echo the request, including the key.
+/// Returns the provider's error code. The error message is not used, because it may echo the
+/// request, including the key.
 fn error_code(answer: &Value) -> Option<String> {
     let error = &answer["error"];
     let name = error["code"].as_str().or_else(|| error["type"].as_str())?;
-    (name.len() <= 64 && name.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'-' | b'.'))).then(|| name.to_owned())
+    (name.len() <= 64
+        && name
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'-' | b'.')))
+    .then(|| name.to_owned())
 }

@@ -1,4 +1,5 @@
-//! Implements [`ModelClient`] over HTTP. Each call runs as a separate task, and its reply is kept until a newer call evicts it.
+//! Implements [`ModelClient`] over HTTP. Each call runs as a separate task, and its reply is kept
+//! until a newer call evicts it.
 
 use super::call::Endpoint;
 use super::key::ApiKey;
@@ -58,7 +59,10 @@ pub struct HttpModel {
 impl std::fmt::Debug for HttpModel {
     /// Omits the key.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("HttpModel").field("model", &self.endpoint.model).field("address", &self.endpoint.address).finish_non_exhaustive()
+        f.debug_struct("HttpModel")
+            .field("model", &self.endpoint.model)
+            .field("address", &self.endpoint.address)
+            .finish_non_exhaustive()
     }
 }
 
@@ -66,13 +70,18 @@ impl HttpModel {
     /// Creates the client. It sends nothing until the first call.
     ///
     /// # Errors
-    /// Returns an error if the address or the CA is invalid, or if the key would be sent unencrypted.
+    /// Returns an error if the address or the CA is invalid, or if the key would be sent
+    /// unencrypted.
     pub fn new(settings: ModelSettings) -> Result<Self, ModelError> {
         let failed = |why: String| ModelError { why };
-        let url = reqwest::Url::parse(&settings.address).map_err(|e| failed(format!("{}: {e}", settings.address)))?;
+        let url = reqwest::Url::parse(&settings.address)
+            .map_err(|e| failed(format!("{}: {e}", settings.address)))?;
         let is_local = picket_http::is_loopback(&url);
         if settings.key.is_some() && url.scheme() != "https" && !is_local {
-            return Err(failed(format!("{}: refusing to send the key unencrypted; use https", settings.address)));
+            return Err(failed(format!(
+                "{}: refusing to send the key unencrypted; use https",
+                settings.address
+            )));
         }
         let connect = CONNECT_TIMEOUT.min(settings.deadline / 3);
         let mut builder = picket_http::client_for(&url).connect_timeout(connect);
@@ -80,8 +89,29 @@ impl HttpModel {
             builder = builder.tls_certs_only(picket_http::ca_certificates(pem).map_err(failed)?);
         }
         let http = builder.build().map_err(|e| failed(e.to_string()))?;
-        let ModelSettings { provider, address, model, key, own, deadline, draw, .. } = settings;
-        Ok(Self { endpoint: Arc::new(Endpoint { http, provider, address, model, key, own, draw }), deadline, calls: Mutex::default() })
+        let ModelSettings {
+            provider,
+            address,
+            model,
+            key,
+            own,
+            deadline,
+            draw,
+            ..
+        } = settings;
+        Ok(Self {
+            endpoint: Arc::new(Endpoint {
+                http,
+                provider,
+                address,
+                model,
+                key,
+                own,
+                draw,
+            }),
+            deadline,
+            calls: Mutex::default(),
+        })
     }
 
     fn calls(&self) -> MutexGuard<'_, BTreeMap<Digest, Call>> {
@@ -100,7 +130,11 @@ impl ModelClient for HttpModel {
             return;
         }
         if calls.len() >= CALLS_MAX {
-            let oldest = calls.iter().filter(|(_, c)| c.reply.borrow().is_some()).min_by_key(|(_, c)| c.started_at).map(|(k, _)| k.clone());
+            let oldest = calls
+                .iter()
+                .filter(|(_, c)| c.reply.borrow().is_some())
+                .min_by_key(|(_, c)| c.started_at)
+                .map(|(k, _)| k.clone());
             // All calls are in flight. `collect` reports this call as unavailable.
             let Some(oldest) = oldest else { return };
             calls.remove(&oldest);
@@ -117,8 +151,17 @@ impl ModelClient for HttpModel {
     }
 
     async fn collect(&self, key: &Digest, wait_ms: u64) -> Option<ModelReply> {
-        let lost = |why: &str| ModelReply { text: Err(Unusable::Unavailable { why: why.to_owned() }), usage: None };
-        let Some((started_at, mut reply)) = self.calls().get(key).map(|call| (call.started_at, call.reply.clone())) else {
+        let lost = |why: &str| ModelReply {
+            text: Err(Unusable::Unavailable {
+                why: why.to_owned(),
+            }),
+            usage: None,
+        };
+        let Some((started_at, mut reply)) = self
+            .calls()
+            .get(key)
+            .map(|call| (call.started_at, call.reply.clone()))
+        else {
             return Some(lost("too many calls are in flight"));
         };
         // The deadline applies even if the task is scheduled late.
@@ -127,22 +170,31 @@ impl ModelClient for HttpModel {
         match timeout(wait, reply.wait_for(Option::is_some)).await {
             Ok(Ok(reply)) => reply.clone(),
             Ok(Err(_)) => Some(lost("the call was abandoned")),
-            Err(_) if wait == left => Some(ModelReply { text: Err(Unusable::TimedOut), usage: None }),
+            Err(_) if wait == left => Some(ModelReply {
+                text: Err(Unusable::TimedOut),
+                usage: None,
+            }),
             Err(_) => None,
         }
     }
 }
 
 fn record(model: &str, reply: &ModelReply, took: Duration) {
-    let outcome = reply.text.as_ref().map_or_else(Unusable::as_str, |_| "answered");
+    let outcome = reply
+        .text
+        .as_ref()
+        .map_or_else(Unusable::as_str, |_| "answered");
     let model = model.to_owned();
     if let Err(why) = &reply.text {
         tracing::warn!(%model, %why, "model call failed; using the built-in reasoner's answer");
     }
-    metrics::counter!("picket_model_calls_total", "model" => model.clone(), "outcome" => outcome).increment(1);
-    metrics::histogram!("picket_model_call_seconds", "model" => model.clone()).record(took.as_secs_f64());
+    metrics::counter!("picket_model_calls_total", "model" => model.clone(), "outcome" => outcome)
+        .increment(1);
+    metrics::histogram!("picket_model_call_seconds", "model" => model.clone())
+        .record(took.as_secs_f64());
     if let Some(usage) = reply.usage {
         metrics::counter!("picket_model_tokens_total", "model" => model.clone(), "direction" => "input").increment(usage.input_tokens);
-        metrics::counter!("picket_model_tokens_total", "model" => model, "direction" => "output").increment(usage.output_tokens);
+        metrics::counter!("picket_model_tokens_total", "model" => model, "direction" => "output")
+            .increment(usage.output_tokens);
     }
 }

@@ -34,7 +34,8 @@ impl fmt::Debug for ApiKey {
 pub struct KeyError(#[from] picket_files::TokenFileError);
 
 impl ApiKey {
-    /// Reads the key from the configured file, or else from the environment through `variable`. Returns `None` if there is no key.
+    /// Reads the key from the configured file, or else from the environment through `variable`.
+    /// Returns `None` if there is no key.
     ///
     /// # Errors
     /// Returns an error if a file is configured but is unreadable or empty.
@@ -45,10 +46,16 @@ impl ApiKey {
     ) -> Result<Option<Self>, KeyError> {
         let path = &server.api_key_file;
         if !path.is_empty() {
-            return Ok(Some(Self(KeySource::File(Arc::new(TokenFile::open(path)?)))));
+            return Ok(Some(Self(KeySource::File(Arc::new(TokenFile::open(
+                path,
+            )?)))));
         }
         let name = server.key_variable(provider);
-        Ok(if name.is_empty() { None } else { variable(name).and_then(|text| Self::of(&text)) })
+        Ok(if name.is_empty() {
+            None
+        } else {
+            variable(name).and_then(|text| Self::of(&text))
+        })
     }
 
     /// Returns `None` if the text is not valid in an HTTP header.
@@ -80,15 +87,37 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("key").to_string_lossy().into_owned();
         std::fs::write(&path, "sk-hush\n").unwrap();
-        let named = ModelServer { api_key_file: path.clone(), ..ModelServer::default() };
+        let named = ModelServer {
+            api_key_file: path.clone(),
+            ..ModelServer::default()
+        };
         let provider = ReasonerProvider::Openai;
         let key = ApiKey::read(&named, provider, |_| None).unwrap().unwrap();
-        assert_eq!((&*key.reveal(), format!("{key:?}").contains("hush")), ("sk-hush", false));
+        assert_eq!(
+            (&*key.reveal(), format!("{key:?}").contains("hush")),
+            ("sk-hush", false)
+        );
         std::fs::write(&path, "\n").unwrap();
-        assert!(ApiKey::read(&named, provider, |_| None).unwrap_err().to_string().contains("holds no token"));
+        assert!(
+            ApiKey::read(&named, provider, |_| None)
+                .unwrap_err()
+                .to_string()
+                .contains("holds no token")
+        );
         let environment = |name: &str| (name == "OPENAI_API_KEY").then(|| "sk-env".to_owned());
-        assert_eq!(ApiKey::read(&ModelServer::default(), provider, environment).unwrap(), ApiKey::of("sk-env"));
-        assert_eq!(ApiKey::read(&ModelServer::default(), ReasonerProvider::Anthropic, environment).unwrap(), None);
+        assert_eq!(
+            ApiKey::read(&ModelServer::default(), provider, environment).unwrap(),
+            ApiKey::of("sk-env")
+        );
+        assert_eq!(
+            ApiKey::read(
+                &ModelServer::default(),
+                ReasonerProvider::Anthropic,
+                environment
+            )
+            .unwrap(),
+            None
+        );
         assert_eq!(ApiKey::of("two\nlines"), None);
     }
 }

@@ -5,9 +5,14 @@ use serde_json::{Value, json};
 
 pub(super) const PATH: &str = "/chat/completions";
 
-/// `own` is true for OpenAI's own API. Its newer models accept only the new name of the token limit, and most compatible servers only the old one.
+/// `own` is true for OpenAI's own API. Its newer models accept only the new name of the token
+/// limit, and most compatible servers only the old one.
 pub(super) fn body(model: &str, request: &ModelRequest, own: bool) -> Value {
-    let limit = if own { "max_completion_tokens" } else { "max_tokens" };
+    let limit = if own {
+        "max_completion_tokens"
+    } else {
+        "max_tokens"
+    };
     let mut body = json!({
         "model": model,
         "messages": [
@@ -25,12 +30,22 @@ pub(super) fn body(model: &str, request: &ModelRequest, own: bool) -> Value {
 
 pub(super) fn reply(answer: &Value) -> ModelReply {
     let count = |name: &str| answer["usage"][name].as_u64().unwrap_or(0);
-    let usage =
-        answer["usage"].is_object().then(|| Usage { input_tokens: count("prompt_tokens"), output_tokens: count("completion_tokens") });
+    let usage = answer["usage"].is_object().then(|| Usage {
+        input_tokens: count("prompt_tokens"),
+        output_tokens: count("completion_tokens"),
+    });
     let choice = &answer["choices"][0];
     let message = &choice["message"];
-    let malformed = |why: &str| Err(Unusable::Malformed { why: why.to_owned() });
-    let text = match (choice["finish_reason"].as_str(), message["refusal"].as_str(), message["content"].as_str()) {
+    let malformed = |why: &str| {
+        Err(Unusable::Malformed {
+            why: why.to_owned(),
+        })
+    };
+    let text = match (
+        choice["finish_reason"].as_str(),
+        message["refusal"].as_str(),
+        message["content"].as_str(),
+    ) {
         (_, Some(refusal), _) if !refusal.is_empty() => Err(Unusable::Refused),
         (Some("content_filter"), ..) => Err(Unusable::Refused),
         (Some("length"), ..) => Err(Unusable::Truncated),

@@ -45,20 +45,37 @@ pub(super) struct ScriptedServer {
 
 impl ScriptedServer {
     /// Starts the server. The script receives each request and the number of earlier requests.
-    pub(super) async fn start(script: impl Fn(&RecordedRequest, usize) -> ScriptedResponse + Send + Sync + 'static) -> Self {
+    pub(super) async fn start(
+        script: impl Fn(&RecordedRequest, usize) -> ScriptedResponse + Send + Sync + 'static,
+    ) -> Self {
         drop(rustls::crypto::ring::default_provider().install_default());
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}/v1", listener.local_addr().unwrap());
-        let state = ServerState { seen: Arc::default(), count: watch::Sender::new(0), script: Arc::new(script) };
+        let state = ServerState {
+            seen: Arc::default(),
+            count: watch::Sender::new(0),
+            script: Arc::new(script),
+        };
         let (seen, count) = (state.seen.clone(), state.count.subscribe());
-        let router = axum::Router::new().route("/v1/messages", post(serve)).route("/v1/chat/completions", post(serve)).with_state(state);
+        let router = axum::Router::new()
+            .route("/v1/messages", post(serve))
+            .route("/v1/chat/completions", post(serve))
+            .with_state(state);
         tokio::spawn(async move { axum::serve(listener, router).await });
-        Self { address, seen, count }
+        Self {
+            address,
+            seen,
+            count,
+        }
     }
 
     /// Waits until this many requests have arrived.
     pub(super) async fn wait_for_requests(&self, requests: usize) {
-        self.count.clone().wait_for(|count| *count >= requests).await.expect("the server is running");
+        self.count
+            .clone()
+            .wait_for(|count| *count >= requests)
+            .await
+            .expect("the server is running");
     }
 
     pub(super) fn seen(&self) -> Vec<RecordedRequest> {
@@ -66,8 +83,17 @@ impl ScriptedServer {
     }
 }
 
-async fn serve(State(state): State<ServerState>, uri: Uri, headers: HeaderMap, body: Bytes) -> Response<Body> {
-    let seen = RecordedRequest { path: uri.path().to_owned(), headers, body: serde_json::from_slice(&body).unwrap_or(Value::Null) };
+async fn serve(
+    State(state): State<ServerState>,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response<Body> {
+    let seen = RecordedRequest {
+        path: uri.path().to_owned(),
+        headers,
+        body: serde_json::from_slice(&body).unwrap_or(Value::Null),
+    };
     let before = {
         let mut all = state.seen.lock().unwrap();
         all.push(seen.clone());
@@ -77,7 +103,11 @@ async fn serve(State(state): State<ServerState>, uri: Uri, headers: HeaderMap, b
     match (state.script)(&seen, before) {
         ScriptedResponse::Stall => std::future::pending().await,
         ScriptedResponse::Answer(status, headers, body) => {
-            let response = headers.into_iter().fold(Response::builder().status(status), |r, (name, value)| r.header(name, value));
+            let response = headers
+                .into_iter()
+                .fold(Response::builder().status(status), |r, (name, value)| {
+                    r.header(name, value)
+                });
             response.body(Body::from(body)).unwrap()
         }
     }
@@ -103,8 +133,14 @@ pub(super) fn completion(text: &str, finish_reason: &str) -> Value {
 
 /// Returns the data in the prompt, for either API.
 pub(super) fn data_of(seen: &RecordedRequest) -> Value {
-    let messages = seen.body["messages"].as_array().cloned().unwrap_or_default();
-    let text = messages.last().and_then(|m| m["content"].as_str()).unwrap_or_default();
+    let messages = seen.body["messages"]
+        .as_array()
+        .cloned()
+        .unwrap_or_default();
+    let text = messages
+        .last()
+        .and_then(|m| m["content"].as_str())
+        .unwrap_or_default();
     serde_json::from_str(text).unwrap_or(Value::Null)
 }
 
@@ -112,8 +148,19 @@ pub(super) fn data_of(seen: &RecordedRequest) -> Value {
 pub(super) fn answer(seen: &RecordedRequest, cause: &str, service: &str, action: &str) -> String {
     let data = data_of(seen);
     let list = |name: &str| data[name].as_array().cloned().unwrap_or_default();
-    let named = |one: &&Value| one["name"].as_str().is_some_and(|name| name.ends_with(service));
-    let place = list("services").iter().find(named).map_or(Value::Null, |one| one["id"].clone());
-    let cited: Vec<_> = list("evidence").iter().chain(&list("runbooks")).map(|one| one["id"].clone()).collect();
+    let named = |one: &&Value| {
+        one["name"]
+            .as_str()
+            .is_some_and(|name| name.ends_with(service))
+    };
+    let place = list("services")
+        .iter()
+        .find(named)
+        .map_or(Value::Null, |one| one["id"].clone());
+    let cited: Vec<_> = list("evidence")
+        .iter()
+        .chain(&list("runbooks"))
+        .map(|one| one["id"].clone())
+        .collect();
     json!({ "cause": cause, "service": place, "probability": 0.9, "citations": cited, "action": action }).to_string()
 }

@@ -1,4 +1,5 @@
-//! Implements `Bus` on JetStream. Every call has a deadline, and the client reconnects automatically.
+//! Implements `Bus` on JetStream. Every call has a deadline, and the client reconnects
+//! automatically.
 
 use super::cursor::Cursor;
 use super::payload;
@@ -23,7 +24,10 @@ pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of the initial connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-const RECONNECT_BACKOFF: Backoff = Backoff { first_ms: 100, max_ms: 2_000 };
+const RECONNECT_BACKOFF: Backoff = Backoff {
+    first_ms: 100,
+    max_ms: 2_000,
+};
 /// The maximum number of unacknowledged publishes.
 const INFLIGHT_MAX: usize = 256;
 
@@ -47,7 +51,8 @@ impl JetStreamBus {
     /// Connects, creates or updates the streams, and checks that they match `settings`.
     ///
     /// # Errors
-    /// Returns `Unavailable` if no server responds within ten seconds, and `Refused` if the streams have other settings.
+    /// Returns `Unavailable` if no server responds within ten seconds, and `Refused` if the streams
+    /// have other settings.
     pub async fn connect(url: &str, settings: StreamSettings) -> PortResult<Self> {
         let what = format!("NATS at {url}");
         with_timeout(CONNECT_TIMEOUT, &what, async {
@@ -59,7 +64,10 @@ impl JetStreamBus {
                 .reconnect_delay_callback(reconnect_delay)
                 .connect(url)
                 .await
-                .map_err(|error| PortError::Unavailable { what: what.clone(), why: error.to_string() })?;
+                .map_err(|error| PortError::Unavailable {
+                    what: what.clone(),
+                    why: error.to_string(),
+                })?;
             let context = ContextBuilder::new()
                 .timeout(REQUEST_TIMEOUT)
                 .ack_timeout(REQUEST_TIMEOUT)
@@ -67,7 +75,12 @@ impl JetStreamBus {
                 .backpressure_on_inflight(true)
                 .build(client);
             let (telemetry, topics) = settings.ensure(&context).await?;
-            Ok(Self { context, telemetry, topics, cursors: Arc::default() })
+            Ok(Self {
+                context,
+                telemetry,
+                topics,
+                cursors: Arc::default(),
+            })
         })
         .await
     }
@@ -77,7 +90,10 @@ impl JetStreamBus {
     }
 
     fn cursor(&self, from: &Subscription) -> PortResult<Arc<tokio::sync::Mutex<Cursor>>> {
-        let mut cursors = self.cursors.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut cursors = self
+            .cursors
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner);
         if let Some(cursor) = cursors.get(&from.durable) {
             return Ok(Arc::clone(cursor));
         }
@@ -89,9 +105,15 @@ impl JetStreamBus {
     async fn send(&self, subject: String, headers: HeaderMap, payload: Vec<u8>) -> PortResult<()> {
         let what = format!("publishing to {subject}");
         with_timeout(CALL_TIMEOUT, &what, async {
-            let sent = self.context.publish_with_headers(subject, headers, payload.into()).await;
+            let sent = self
+                .context
+                .publish_with_headers(subject, headers, payload.into())
+                .await;
             let acknowledged = sent.map_err(|error| publish_error(&what, &error))?;
-            acknowledged.await.map(|_| ()).map_err(|error| publish_error(&what, &error))
+            acknowledged
+                .await
+                .map(|_| ())
+                .map_err(|error| publish_error(&what, &error))
         })
         .await
     }
@@ -100,21 +122,32 @@ impl JetStreamBus {
 impl Bus for JetStreamBus {
     async fn publish(&self, batch: &SignalBatch, dedupe: &Digest) -> PortResult<()> {
         let subject = batch.subject();
-        let payload = payload::encode(batch).map_err(|why| PortError::refused(format!("publishing to {subject}"), why))?;
+        let payload = payload::encode(batch)
+            .map_err(|why| PortError::refused(format!("publishing to {subject}"), why))?;
         let mut headers = HeaderMap::new();
         headers.insert(NATS_MESSAGE_ID, dedupe.0.as_str());
         headers.insert(payload::ENCODING, payload::GZIP);
         self.send(subject, headers, payload).await
     }
 
-    async fn pull(&self, from: &Subscription, max: usize, wait_ms: u64) -> PortResult<Vec<Delivery>> {
+    async fn pull(
+        &self,
+        from: &Subscription,
+        max: usize,
+        wait_ms: u64,
+    ) -> PortResult<Vec<Delivery>> {
         let cursor = self.cursor(from)?;
         let mut cursor = cursor.lock().await;
         let wait = Duration::from_millis(wait_ms);
-        let pulled =
-            with_timeout(CALL_TIMEOUT + wait, &format!("consumer {}", from.durable), cursor.pull(&self.telemetry, from, max, wait)).await;
+        let pulled = with_timeout(
+            CALL_TIMEOUT + wait,
+            &format!("consumer {}", from.durable),
+            cursor.pull(&self.telemetry, from, max, wait),
+        )
+        .await;
         if pulled.is_err() {
-            // It is unknown which messages were in flight, so the next pull restarts after the last acknowledged one.
+            // It is unknown which messages were in flight, so the next pull restarts after the last
+            // acknowledged one.
             cursor.detach();
         }
         pulled
@@ -136,28 +169,55 @@ impl Bus for JetStreamBus {
     }
 
     async fn put(&self, topic: &str, value: Vec<u8>) -> PortResult<()> {
-        self.send(topic_subject(topic)?, HeaderMap::new(), value).await
+        self.send(topic_subject(topic)?, HeaderMap::new(), value)
+            .await
     }
 
     async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
-        with_timeout(CALL_TIMEOUT, "NATS stream PICKET_TOPICS", latest(&self.topics, prefix, since)).await
+        with_timeout(
+            CALL_TIMEOUT,
+            "NATS stream PICKET_TOPICS",
+            latest(&self.topics, prefix, since),
+        )
+        .await
     }
 }
 
-async fn with_timeout<T>(deadline: Duration, what: &str, call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
-    tokio::time::timeout(deadline, call).await.unwrap_or_else(|_| Err(PortError::Timeout { what: what.to_owned() }))
+async fn with_timeout<T>(
+    deadline: Duration,
+    what: &str,
+    call: impl Future<Output = PortResult<T>>,
+) -> PortResult<T> {
+    tokio::time::timeout(deadline, call)
+        .await
+        .unwrap_or_else(|_| {
+            Err(PortError::Timeout {
+                what: what.to_owned(),
+            })
+        })
 }
 
 fn publish_error(what: &str, error: &PublishError) -> PortError {
     let what = what.to_owned();
-    let why = std::error::Error::source(error).map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
+    let why = std::error::Error::source(error)
+        .map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
     match error.kind() {
         PublishErrorKind::TimedOut => PortError::Timeout { what },
         PublishErrorKind::MaxPayloadExceeded => PortError::refused(what, why),
-        PublishErrorKind::MaxAckPending => PortError::Full { what, retry_after_ms: 500 },
-        // The server returns these messages for a full stream with `DiscardPolicy::New` and for a full disk.
-        _ if why.contains("maximum bytes exceeded") || why.contains("maximum messages exceeded") || why.contains("insufficient") => {
-            PortError::Full { what, retry_after_ms: 5_000 }
+        PublishErrorKind::MaxAckPending => PortError::Full {
+            what,
+            retry_after_ms: 500,
+        },
+        // The server returns these messages for a full stream with `DiscardPolicy::New` and for a
+        // full disk.
+        _ if why.contains("maximum bytes exceeded")
+            || why.contains("maximum messages exceeded")
+            || why.contains("insufficient") =>
+        {
+            PortError::Full {
+                what,
+                retry_after_ms: 5_000,
+            }
         }
         _ => PortError::Unavailable { what, why },
     }

@@ -1,13 +1,16 @@
 //! A durable pull consumer, and the position of this process in it.
 //!
-//! JetStream redelivers the unacknowledged messages of a dead process only after a delay, and out of order. An acknowledgement of all
-//! messages up to a later one would lose them. Therefore, a process that attaches and finds unacknowledged messages creates the next
-//! generation of the consumer (`NAME-g2` after `NAME-g1`), which starts right after the last acknowledged message. It then removes the
-//! previous generation. After a crash between the two steps both exist, and the higher generation counts.
+//! JetStream redelivers the unacknowledged messages of a dead process only after a delay, and out
+//! of order. An acknowledgement of all messages up to a later one would lose them. Therefore, a
+//! process that attaches and finds unacknowledged messages creates the next generation of the
+//! consumer (`NAME-g2` after `NAME-g1`), which starts right after the last acknowledged message. It
+//! then removes the previous generation. After a crash between the two steps both exist, and the
+//! higher generation counts.
 //!
-//! Roles choose a new name at each start. The server removes a consumer that has been inactive for as long as the stream keeps telemetry.
-//! By then, the stream no longer has the messages that the consumer had acknowledged, so a new consumer with the same name receives the
-//! same messages as the old one would.
+//! Roles choose a new name at each start. The server removes a consumer that has been inactive for
+//! as long as the stream keeps telemetry. By then, the stream no longer has the messages that the
+//! consumer had acknowledged, so a new consumer with the same name receives the same messages as
+//! the old one would.
 
 use async_nats::jetstream::consumer::pull::Config;
 use async_nats::jetstream::consumer::{AckPolicy, Consumer, DeliverPolicy, Info};
@@ -20,8 +23,8 @@ use std::time::Duration;
 use super::bus::REQUEST_TIMEOUT;
 use super::payload;
 
-/// Time after which the server redelivers unacknowledged messages. It rarely applies, because a process that attaches gets them
-/// immediately.
+/// Time after which the server redelivers unacknowledged messages. It rarely applies, because a
+/// process that attaches gets them immediately.
 const ACK_WAIT: Duration = Duration::from_secs(600);
 /// Maximum number of unacknowledged messages.
 const PENDING_MAX: i64 = 4_096;
@@ -37,7 +40,8 @@ pub(super) struct Cursor {
     from: Subscription,
     consumer: Option<Consumer<Config>>,
     pending: VecDeque<PendingMessage>,
-    /// All messages up to this sequence number are processed, even if the server has not received the acknowledgement.
+    /// All messages up to this sequence number are processed, even if the server has not received
+    /// the acknowledgement.
     floor: u64,
 }
 
@@ -46,26 +50,42 @@ impl Cursor {
         let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
         if from.durable.is_empty() || from.durable.len() > 128 || !from.durable.bytes().all(plain) {
             let why = "a durable name must consist of 1 to 128 letters, digits, - and _".to_owned();
-            return Err(PortError::refused(format!("consumer `{}`", from.durable), why));
+            return Err(PortError::refused(
+                format!("consumer `{}`", from.durable),
+                why,
+            ));
         }
-        Ok(Self { from, consumer: None, pending: VecDeque::new(), floor: 0 })
+        Ok(Self {
+            from,
+            consumer: None,
+            pending: VecDeque::new(),
+            floor: 0,
+        })
     }
 
-    /// Discards the consumer and the pending messages. The next pull delivers all unacknowledged messages again.
+    /// Discards the consumer and the pending messages. The next pull delivers all unacknowledged
+    /// messages again.
     pub(super) fn detach(&mut self) {
         self.consumer = None;
         self.pending.clear();
     }
 
     /// Returns up to `max` unacknowledged messages in order. Waits up to `wait` for the first one.
-    pub(super) async fn pull(&mut self, stream: &Stream, from: &Subscription, max: usize, wait: Duration) -> PortResult<Vec<Delivery>> {
+    pub(super) async fn pull(
+        &mut self,
+        stream: &Stream,
+        from: &Subscription,
+        max: usize,
+        wait: Duration,
+    ) -> PortResult<Vec<Delivery>> {
         if from.filter != self.from.filter {
             return Err(self.filter_mismatch(&self.from.filter));
         }
         let max = max.min(PENDING_MAX as usize);
         let consumer = self.attach(stream).await?;
         if self.pending.len() < max {
-            self.fetch(&consumer, max - self.pending.len(), None).await?;
+            self.fetch(&consumer, max - self.pending.len(), None)
+                .await?;
         }
         if self.pending.is_empty() && max > 0 && !wait.is_zero() {
             self.fetch(&consumer, 1, Some(wait)).await?;
@@ -73,16 +93,31 @@ impl Cursor {
                 self.fetch(&consumer, max - 1, None).await?;
             }
         }
-        Ok(self.pending.iter().take(max).map(|message| message.delivery.clone()).collect())
+        Ok(self
+            .pending
+            .iter()
+            .take(max)
+            .map(|message| message.delivery.clone())
+            .collect())
     }
 
     /// Acknowledges all messages up to `sequence`, and waits for the server's confirmation.
-    pub(super) async fn acknowledge(&mut self, client: &async_nats::Client, sequence: u64) -> PortResult<()> {
+    pub(super) async fn acknowledge(
+        &mut self,
+        client: &async_nats::Client,
+        sequence: u64,
+    ) -> PortResult<()> {
         self.floor = self.floor.max(sequence);
-        let done = self.pending.iter().take_while(|message| message.delivery.sequence <= sequence).count();
-        // The message is not pending: it was acknowledged earlier, or it was delivered before a detach. In the second case, `fetch` skips
-        // the message when the server delivers it again.
-        let Some(last) = done.checked_sub(1) else { return Ok(()) };
+        let done = self
+            .pending
+            .iter()
+            .take_while(|message| message.delivery.sequence <= sequence)
+            .count();
+        // The message is not pending: it was acknowledged earlier, or it was delivered before a
+        // detach. In the second case, `fetch` skips the message when the server delivers it again.
+        let Some(last) = done.checked_sub(1) else {
+            return Ok(());
+        };
         let reply = self.pending[last].reply.clone();
         self.pending.drain(..done);
         let what = || format!("acknowledging for {}", self.from.durable);
@@ -90,15 +125,33 @@ impl Cursor {
             .request(reply, "+ACK".into())
             .await
             .map(|_| ())
-            .map_err(|error| PortError::Unavailable { what: what(), why: error.to_string() })
+            .map_err(|error| PortError::Unavailable {
+                what: what(),
+                why: error.to_string(),
+            })
     }
 
     /// Fetches up to `max` available messages. With `wait`, waits for messages.
-    async fn fetch(&mut self, consumer: &Consumer<Config>, max: usize, wait: Option<Duration>) -> PortResult<()> {
+    async fn fetch(
+        &mut self,
+        consumer: &Consumer<Config>,
+        max: usize,
+        wait: Option<Duration>,
+    ) -> PortResult<()> {
         let name = self.from.durable.clone();
-        let unavailable = |why: String| PortError::Unavailable { what: format!("consumer {name}"), why };
+        let unavailable = |why: String| PortError::Unavailable {
+            what: format!("consumer {name}"),
+            why,
+        };
         let batch = match wait {
-            Some(wait) => consumer.batch().max_messages(max).expires(wait).messages().await,
+            Some(wait) => {
+                consumer
+                    .batch()
+                    .max_messages(max)
+                    .expires(wait)
+                    .messages()
+                    .await
+            }
             None => consumer.fetch().max_messages(max).messages().await,
         };
         let mut batch = batch.map_err(|error| unavailable(error.to_string()))?;
@@ -106,12 +159,23 @@ impl Cursor {
         loop {
             let next = tokio::time::timeout_at(deadline, batch.next())
                 .await
-                .map_err(|_| PortError::Timeout { what: format!("consumer {name}") })?;
+                .map_err(|_| PortError::Timeout {
+                    what: format!("consumer {name}"),
+                })?;
             let Some(message) = next else { return Ok(()) };
             let message = message.map_err(|error| unavailable(error.to_string()))?;
-            let sequence = message.info().map_err(|error| unavailable(error.to_string()))?.stream_sequence;
-            // Skips a message that is pending or processed. The server delivers such a message again if it has lost its state.
-            if sequence <= self.pending.back().map_or(self.floor, |last| last.delivery.sequence) {
+            let sequence = message
+                .info()
+                .map_err(|error| unavailable(error.to_string()))?
+                .stream_sequence;
+            // Skips a message that is pending or processed. The server delivers such a message
+            // again if it has lost its state.
+            if sequence
+                <= self
+                    .pending
+                    .back()
+                    .map_or(self.floor, |last| last.delivery.sequence)
+            {
                 continue;
             }
             let gzip = message
@@ -120,8 +184,15 @@ impl Cursor {
                 .and_then(|headers| headers.get(payload::ENCODING))
                 .is_some_and(|encoding| encoding.as_str() == payload::GZIP);
             let batch = payload::decode(&message.payload, gzip).map(std::sync::Arc::new);
-            let reply = message.reply.as_ref().map(ToString::to_string).unwrap_or_default();
-            self.pending.push_back(PendingMessage { delivery: Delivery { batch, sequence }, reply });
+            let reply = message
+                .reply
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            self.pending.push_back(PendingMessage {
+                delivery: Delivery { batch, sequence },
+                reply,
+            });
         }
     }
 
@@ -131,46 +202,83 @@ impl Cursor {
             return Ok(consumer.clone());
         }
         let what = format!("consumer {}", self.from.durable);
-        let unavailable = |why: String| PortError::Unavailable { what: what.clone(), why };
-        let consumers: Vec<Info> = stream.consumers().try_collect().await.map_err(|error| unavailable(error.to_string()))?;
-        let state = stream.get_info().await.map_err(|error| unavailable(error.to_string()))?.state;
+        let unavailable = |why: String| PortError::Unavailable {
+            what: what.clone(),
+            why,
+        };
+        let consumers: Vec<Info> = stream
+            .consumers()
+            .try_collect()
+            .await
+            .map_err(|error| unavailable(error.to_string()))?;
+        let state = stream
+            .get_info()
+            .await
+            .map_err(|error| unavailable(error.to_string()))?
+            .state;
         if self.floor > state.last_sequence {
             // The stream was deleted and created again, so the old sequence numbers are invalid.
             self.floor = 0;
         }
-        let mut generations: Vec<u64> = consumers.iter().filter_map(|info| self.generation_of(&info.name)).collect();
+        let mut generations: Vec<u64> = consumers
+            .iter()
+            .filter_map(|info| self.generation_of(&info.name))
+            .collect();
         generations.sort_unstable();
-        let is_left = |info: &&Info| self.generation_of(&info.name).is_none() && is_left_over(info, state.first_sequence);
-        let left: Vec<String> = consumers.iter().filter(is_left).map(|info| info.name.clone()).collect();
+        let is_left = |info: &&Info| {
+            self.generation_of(&info.name).is_none() && is_left_over(info, state.first_sequence)
+        };
+        let left: Vec<String> = consumers
+            .iter()
+            .filter(is_left)
+            .map(|info| info.name.clone())
+            .collect();
         for name in left {
             remove(stream, &name).await;
         }
         let Some(newest) = generations.pop() else {
             return self.create(stream, 1, self.floor).await;
         };
-        let consumer: Consumer<Config> = stream.get_consumer(&self.name(newest)).await.map_err(|error| unavailable(error.to_string()))?;
+        let consumer: Consumer<Config> = stream
+            .get_consumer(&self.name(newest))
+            .await
+            .map_err(|error| unavailable(error.to_string()))?;
         let info = consumer.cached_info();
         if info.config.filter_subject != self.from.filter {
             return Err(self.filter_mismatch(&info.config.filter_subject));
         }
         let acknowledged = acknowledged(info);
-        let consumer =
-            if info.num_ack_pending > 0 || info.delivered.stream_sequence > acknowledged.max(self.floor) || self.floor > acknowledged {
-                generations.push(newest);
-                self.create(stream, newest + 1, acknowledged.max(self.floor)).await?
-            } else {
-                self.floor = acknowledged;
-                self.consumer = Some(consumer.clone());
-                consumer
-            };
+        let consumer = if info.num_ack_pending > 0
+            || info.delivered.stream_sequence > acknowledged.max(self.floor)
+            || self.floor > acknowledged
+        {
+            generations.push(newest);
+            self.create(stream, newest + 1, acknowledged.max(self.floor))
+                .await?
+        } else {
+            self.floor = acknowledged;
+            self.consumer = Some(consumer.clone());
+            consumer
+        };
         for former in generations {
             remove(stream, &self.name(former)).await;
         }
         Ok(consumer)
     }
 
-    async fn create(&mut self, stream: &Stream, generation: u64, after: u64) -> PortResult<Consumer<Config>> {
-        let deliver_policy = if after == 0 { DeliverPolicy::All } else { DeliverPolicy::ByStartSequence { start_sequence: after + 1 } };
+    async fn create(
+        &mut self,
+        stream: &Stream,
+        generation: u64,
+        after: u64,
+    ) -> PortResult<Consumer<Config>> {
+        let deliver_policy = if after == 0 {
+            DeliverPolicy::All
+        } else {
+            DeliverPolicy::ByStartSequence {
+                start_sequence: after + 1,
+            }
+        };
         let config = Config {
             durable_name: Some(self.name(generation)),
             filter_subject: self.from.filter.clone(),
@@ -182,8 +290,10 @@ impl Cursor {
             ..Config::default()
         };
         let created = stream.create_consumer(config).await;
-        let consumer =
-            created.map_err(|error| PortError::Unavailable { what: format!("consumer {}", self.from.durable), why: error.to_string() })?;
+        let consumer = created.map_err(|error| PortError::Unavailable {
+            what: format!("consumer {}", self.from.durable),
+            why: error.to_string(),
+        })?;
         if consumer.cached_info().config.filter_subject != self.from.filter {
             return Err(self.filter_mismatch(&consumer.cached_info().config.filter_subject));
         }
@@ -197,11 +307,18 @@ impl Cursor {
     }
 
     fn generation_of(&self, name: &str) -> Option<u64> {
-        name.strip_prefix(&self.from.durable)?.strip_prefix("-g")?.parse().ok()
+        name.strip_prefix(&self.from.durable)?
+            .strip_prefix("-g")?
+            .parse()
+            .ok()
     }
 
     fn filter_mismatch(&self, found: &str) -> PortError {
-        let why = format!("the durable consumer exists with the filter `{found}`, not `{}`: choose another durable name", self.from.filter);
+        let why = format!(
+            "the durable consumer exists with the filter `{found}`, not `{}`: choose another \
+             durable name",
+            self.from.filter
+        );
         PortError::refused(format!("consumer {}", self.from.durable), why)
     }
 }
@@ -213,10 +330,14 @@ async fn remove(stream: &Stream, name: &str) {
     }
 }
 
-/// Returns true for a consumer of an earlier release if the stream no longer has the next message for it. The server would never remove
-/// such a consumer. Consumers of other programs have different names.
+/// Returns true for a consumer of an earlier release if the stream no longer has the next message
+/// for it. The server would never remove such a consumer. Consumers of other programs have
+/// different names.
 fn is_left_over(info: &Info, first_in_stream: u64) -> bool {
-    let is_own = info.name.rsplit_once("-g").is_some_and(|(_, generation)| generation.parse::<u64>().is_ok());
+    let is_own = info
+        .name
+        .rsplit_once("-g")
+        .is_some_and(|(_, generation)| generation.parse::<u64>().is_ok());
     is_own && info.config.inactive_threshold.is_zero() && acknowledged(info) + 1 < first_in_stream
 }
 

@@ -1,4 +1,5 @@
-//! The bus on NATS JetStream. One file-backed stream holds telemetry, and another holds the latest value of each topic.
+//! The bus on NATS JetStream. One file-backed stream holds telemetry, and another holds the latest
+//! value of each topic.
 
 mod bus;
 mod cursor;

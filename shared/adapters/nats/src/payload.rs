@@ -16,16 +16,22 @@ const BYTES_MAX: u64 = 4 << 20;
 pub(super) fn encode(batch: &SignalBatch) -> Result<Vec<u8>, String> {
     let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
     serde_json::to_writer(&mut gzip, batch).map_err(|error| error.to_string())?;
-    gzip.flush().and_then(|()| gzip.finish()).map_err(|error| error.to_string())
+    gzip.flush()
+        .and_then(|()| gzip.finish())
+        .map_err(|error| error.to_string())
 }
 
-/// Decodes a payload. Publishers can send anything, so an error indicates bad input and not a failure of the bus.
+/// Decodes a payload. Publishers can send anything, so an error indicates bad input and not a
+/// failure of the bus.
 pub(super) fn decode(payload: &[u8], gzip: bool) -> Result<SignalBatch, String> {
     if !gzip {
         return serde_json::from_slice(payload).map_err(|error| error.to_string());
     }
     let mut text = Vec::new();
-    GzDecoder::new(payload).take(BYTES_MAX + 1).read_to_end(&mut text).map_err(|error| error.to_string())?;
+    GzDecoder::new(payload)
+        .take(BYTES_MAX + 1)
+        .read_to_end(&mut text)
+        .map_err(|error| error.to_string())?;
     if text.len() as u64 > BYTES_MAX {
         return Err(format!("it decompresses to more than {BYTES_MAX} bytes"));
     }
@@ -40,11 +46,18 @@ mod tests {
     fn round_trips_and_rejects_invalid_payloads() {
         let batch = picket_adapters::conformance::batch("east", 7);
         assert_eq!(decode(&encode(&batch).unwrap(), true), Ok(batch.clone()));
-        assert_eq!(decode(&serde_json::to_vec(&batch).unwrap(), false), Ok(batch));
+        assert_eq!(
+            decode(&serde_json::to_vec(&batch).unwrap(), false),
+            Ok(batch)
+        );
         assert!(decode(b"{", false).is_err());
         assert!(decode(b"{", true).is_err());
         let mut bomb = GzEncoder::new(Vec::new(), Compression::fast());
         bomb.write_all(&vec![b' '; 5 << 20]).unwrap();
-        assert!(decode(&bomb.finish().unwrap(), true).unwrap_err().contains("decompresses"));
+        assert!(
+            decode(&bomb.finish().unwrap(), true)
+                .unwrap_err()
+                .contains("decompresses")
+        );
     }
 }

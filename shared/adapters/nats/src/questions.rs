@@ -1,4 +1,5 @@
-//! Requests and answers between the processes of a mesh. The NATS server forwards them and does not store them.
+//! Requests and answers between the processes of a mesh. The NATS server forwards them and does not
+//! store them.
 
 use super::bus::JetStreamBus;
 use async_nats::{Client, Request, RequestError, RequestErrorKind, Subject, Subscriber};
@@ -18,22 +19,35 @@ impl JetStreamBus {
     /// Sends a question to the process that answers on `subject`, and returns the answer.
     ///
     /// # Errors
-    /// Returns `NotFound` if no process answers on `subject`, and `Timeout` if the answer takes too long.
+    /// Returns `NotFound` if no process answers on `subject`, and `Timeout` if the answer takes too
+    /// long.
     pub async fn ask(&self, subject: &str, question: Vec<u8>) -> PortResult<Vec<u8>> {
         let what = format!("an answer on {subject}");
-        let request = Request::new().payload(question.into()).timeout(Some(ANSWER_TIMEOUT));
-        let answer = self.client().send_request(subject.to_owned(), request).await.map_err(|error| failed(what.clone(), &error))?;
+        let request = Request::new()
+            .payload(question.into())
+            .timeout(Some(ANSWER_TIMEOUT));
+        let answer = self
+            .client()
+            .send_request(subject.to_owned(), request)
+            .await
+            .map_err(|error| failed(what.clone(), &error))?;
         unpack(&answer.payload).map_err(|why| PortError::Damaged { what, why })
     }
 
-    /// Subscribes to the questions on `subject`. If several processes subscribe, each question goes to one of them.
+    /// Subscribes to the questions on `subject`. If several processes subscribe, each question goes
+    /// to one of them.
     ///
     /// # Errors
     /// Returns `Unavailable` if the connection is closed.
     pub async fn questions(&self, subject: &str) -> PortResult<Questions> {
         let client = self.client();
-        let subscribed = client.queue_subscribe(subject.to_owned(), subject.to_owned()).await;
-        let subscriber = subscribed.map_err(|error| PortError::Unavailable { what: subject.to_owned(), why: error.to_string() })?;
+        let subscribed = client
+            .queue_subscribe(subject.to_owned(), subject.to_owned())
+            .await;
+        let subscriber = subscribed.map_err(|error| PortError::Unavailable {
+            what: subject.to_owned(),
+            why: error.to_string(),
+        })?;
         Ok(Questions { client, subscriber })
     }
 }
@@ -42,7 +56,10 @@ fn failed(what: String, error: &RequestError) -> PortError {
     match error.kind() {
         RequestErrorKind::NoResponders => PortError::NotFound { what },
         RequestErrorKind::TimedOut => PortError::Timeout { what },
-        _ => PortError::Unavailable { what, why: error.to_string() },
+        _ => PortError::Unavailable {
+            what,
+            why: error.to_string(),
+        },
     }
 }
 
@@ -59,7 +76,11 @@ impl Questions {
             let message = self.subscriber.next().await?;
             // Skips questions without a reply subject, because no answer can be sent.
             if let Some(reply) = message.reply {
-                return Some(IncomingQuestion { text: message.payload.to_vec(), client: self.client.clone(), reply });
+                return Some(IncomingQuestion {
+                    text: message.payload.to_vec(),
+                    client: self.client.clone(),
+                    reply,
+                });
             }
         }
     }
@@ -76,22 +97,38 @@ impl IncomingQuestion {
     /// Compresses and sends the answer.
     ///
     /// # Errors
-    /// Returns `Unavailable` if the connection is closed, and `Refused` if the compressed answer exceeds the server's limit.
+    /// Returns `Unavailable` if the connection is closed, and `Refused` if the compressed answer
+    /// exceeds the server's limit.
     pub async fn answer(self, answer: &[u8]) -> PortResult<()> {
         let mut packed = Vec::new();
         let refused = |why: String| PortError::refused("an answer", why);
-        GzEncoder::new(answer, Compression::fast()).read_to_end(&mut packed).map_err(|error| refused(error.to_string()))?;
+        GzEncoder::new(answer, Compression::fast())
+            .read_to_end(&mut packed)
+            .map_err(|error| refused(error.to_string()))?;
         let limit = self.client.server_info().max_payload;
         if packed.len() > limit {
-            return Err(refused(format!("it has {} bytes, but the server's limit is {limit}", packed.len())));
+            return Err(refused(format!(
+                "it has {} bytes, but the server's limit is {limit}",
+                packed.len()
+            )));
         }
         let sent = self.client.publish(self.reply, packed.into()).await;
-        sent.map_err(|error| PortError::Unavailable { what: "the requester".to_owned(), why: error.to_string() })
+        sent.map_err(|error| PortError::Unavailable {
+            what: "the requester".to_owned(),
+            why: error.to_string(),
+        })
     }
 }
 
 fn unpack(packed: &[u8]) -> Result<Vec<u8>, String> {
     let mut text = Vec::new();
-    GzDecoder::new(packed).take(BYTES_MAX + 1).read_to_end(&mut text).map_err(|error| error.to_string())?;
-    if text.len() as u64 > BYTES_MAX { Err(format!("it decompresses to more than {BYTES_MAX} bytes")) } else { Ok(text) }
+    GzDecoder::new(packed)
+        .take(BYTES_MAX + 1)
+        .read_to_end(&mut text)
+        .map_err(|error| error.to_string())?;
+    if text.len() as u64 > BYTES_MAX {
+        Err(format!("it decompresses to more than {BYTES_MAX} bytes"))
+    } else {
+        Ok(text)
+    }
 }

@@ -9,7 +9,10 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
-    #[error("nats-server was found neither on the PATH nor in /usr/sbin: install it (Debian, Ubuntu: `apt-get install nats-server`)")]
+    #[error(
+        "nats-server was found neither on the PATH nor in /usr/sbin: install it (Debian, Ubuntu: \
+         `apt-get install nats-server`)"
+    )]
     Missing,
     /// The server's files or process could not be created.
     #[error("nats-server in {dir}: {error}")]
@@ -73,22 +76,43 @@ pub fn installed() -> Result<(), SpawnError> {
     find().map(drop).ok_or(SpawnError::Missing)
 }
 
-/// Starts a server on 127.0.0.1 with its streams under `data_dir`; port 0 selects a free port. Blocks until it listens.
+/// Starts a server on 127.0.0.1 with its streams under `data_dir`; port 0 selects a free port.
+/// Blocks until it listens.
 ///
 /// # Errors
-/// Returns an error if the program is not installed or does not start. In the second case the error includes the end of its log.
+/// Returns an error if the program is not installed or does not start. In the second case the error
+/// includes the end of its log.
 pub fn spawn(data_dir: &Path, port: u16) -> Result<NatsChild, SpawnError> {
-    let io = |error| SpawnError::Io { dir: data_dir.to_owned(), error };
+    let io = |error| SpawnError::Io {
+        dir: data_dir.to_owned(),
+        error,
+    };
     let program = find().ok_or(SpawnError::Missing)?;
     std::fs::create_dir_all(data_dir).map_err(io)?;
-    let port = if port == 0 { free_port().map_err(io)? } else { port };
+    let port = if port == 0 {
+        free_port().map_err(io)?
+    } else {
+        port
+    };
     let log_path = data_dir.join("nats-server.log");
     let config_path = data_dir.join("nats-server.conf");
     std::fs::write(&config_path, config(data_dir, port)).map_err(io)?;
-    let log = std::fs::OpenOptions::new().create(true).append(true).open(&log_path).map_err(io)?;
+    let log = std::fs::OpenOptions::new()
+        .create(true)
+        .append(true)
+        .open(&log_path)
+        .map_err(io)?;
     let mut command = Command::new(program);
-    command.arg("--config").arg(&config_path).stdin(Stdio::null()).stdout(log.try_clone().map_err(io)?).stderr(log);
-    let mut server = NatsChild { child: command.spawn().map_err(io)?, port };
+    command
+        .arg("--config")
+        .arg(&config_path)
+        .stdin(Stdio::null())
+        .stdout(log.try_clone().map_err(io)?)
+        .stderr(log);
+    let mut server = NatsChild {
+        child: command.spawn().map_err(io)?,
+        port,
+    };
     let deadline = Instant::now() + STARTUP_TIMEOUT;
     while Instant::now() < deadline && !server.has_ended() {
         // The server opens its port after JetStream has recovered.
@@ -98,7 +122,10 @@ pub fn spawn(data_dir: &Path, port: u16) -> Result<NatsChild, SpawnError> {
         std::thread::sleep(Duration::from_millis(20));
     }
     server.kill();
-    Err(SpawnError::NotReady { dir: data_dir.to_owned(), log: log_tail(&log_path) })
+    Err(SpawnError::NotReady {
+        dir: data_dir.to_owned(),
+        log: log_tail(&log_path),
+    })
 }
 
 /// Quotes the path as JSON, because the configuration language uses the same string syntax.
@@ -124,5 +151,7 @@ fn log_tail(log: &Path) -> String {
 }
 
 fn free_port() -> std::io::Result<u16> {
-    Ok(std::net::TcpListener::bind(("127.0.0.1", 0))?.local_addr()?.port())
+    Ok(std::net::TcpListener::bind(("127.0.0.1", 0))?
+        .local_addr()?
+        .port())
 }

@@ -12,7 +12,8 @@ pub(super) const TOPICS: &str = "PICKET_TOPICS";
 /// The limits of the streams. All processes of a mesh use the same values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamSettings {
-    /// The maximum size of telemetry on disk. At this size, publishing returns `Full` until old messages expire.
+    /// The maximum size of telemetry on disk. At this size, publishing returns `Full` until old
+    /// messages expire.
     pub telemetry_max_bytes: i64,
     /// Telemetry older than this is dropped.
     pub telemetry_max_age_s: u64,
@@ -27,7 +28,8 @@ pub struct StreamSettings {
 impl Default for StreamSettings {
     fn default() -> Self {
         Self {
-            // 40 services that report every 5 s at 20 times real time produce about 0.2 MB/s compressed, or 0.7 GB per hour of retention.
+            // 40 services that report every 5 s at 20 times real time produce about 0.2 MB/s
+            // compressed, or 0.7 GB per hour of retention.
             telemetry_max_bytes: 2 << 30,
             telemetry_max_age_s: 3_600,
             duplicate_window_s: 120,
@@ -38,7 +40,8 @@ impl Default for StreamSettings {
 }
 
 impl StreamSettings {
-    /// Telemetry is removed only by age. A full stream rejects new messages (`DiscardPolicy::New`), because the sender then gets a retry delay. Dropping old messages would lose them silently.
+    /// Telemetry is removed only by age. A full stream rejects new messages (`DiscardPolicy::New`),
+    /// because the sender then gets a retry delay. Dropping old messages would lose them silently.
     fn telemetry(&self) -> Config {
         Config {
             name: TELEMETRY.to_owned(),
@@ -54,7 +57,8 @@ impl StreamSettings {
         }
     }
 
-    /// Keeps one value per topic and allows direct reads. This replaces a key-value bucket, which Debian's nats-server 2.9 rejects from newer clients.
+    /// Keeps one value per topic and allows direct reads. This replaces a key-value bucket, which
+    /// Debian's nats-server 2.9 rejects from newer clients.
     fn topics(&self) -> Config {
         Config {
             name: TOPICS.to_owned(),
@@ -65,48 +69,101 @@ impl StreamSettings {
             max_messages_per_subject: 1,
             max_bytes: self.topics_max_bytes,
             max_age: Duration::from_secs(self.topics_max_age_s),
-            duplicate_window: Duration::from_secs(self.duplicate_window_s.min(self.topics_max_age_s)),
+            duplicate_window: Duration::from_secs(
+                self.duplicate_window_s.min(self.topics_max_age_s),
+            ),
             allow_direct: true,
             num_replicas: 1,
             ..Config::default()
         }
     }
 
-    /// Creates or updates both streams, and compares the settings that the server reports with the requested ones.
+    /// Creates or updates both streams, and compares the settings that the server reports with the
+    /// requested ones.
     pub(super) async fn ensure(&self, context: &Context) -> PortResult<(Stream, Stream)> {
-        Ok((ensure(context, self.telemetry()).await?, ensure(context, self.topics()).await?))
+        Ok((
+            ensure(context, self.telemetry()).await?,
+            ensure(context, self.topics()).await?,
+        ))
     }
 }
 
 async fn ensure(context: &Context, wanted: Config) -> PortResult<Stream> {
     let name = wanted.name.clone();
-    let unavailable = |why: String| PortError::Unavailable { what: format!("NATS stream {name}"), why };
-    context.create_or_update_stream(wanted.clone()).await.map_err(|error| unavailable(error.to_string()))?;
-    let stream = context.get_stream(&name).await.map_err(|error| unavailable(error.to_string()))?;
+    let unavailable = |why: String| PortError::Unavailable {
+        what: format!("NATS stream {name}"),
+        why,
+    };
+    context
+        .create_or_update_stream(wanted.clone())
+        .await
+        .map_err(|error| unavailable(error.to_string()))?;
+    let stream = context
+        .get_stream(&name)
+        .await
+        .map_err(|error| unavailable(error.to_string()))?;
     let different = differences(&wanted, &stream.cached_info().config);
     if different.is_empty() {
         return Ok(stream);
     }
     let why = format!(
-        "the server did not apply the requested settings ({}): use nats-server 2.9 or newer, or delete the stream",
+        "the server did not apply the requested settings ({}): use nats-server 2.9 or newer, or \
+         delete the stream",
         different.join("; ")
     );
     Err(PortError::refused(format!("NATS stream {name}"), why))
 }
 
-/// A server silently ignores unknown options, so only the configuration that it reports reveals them.
+/// A server silently ignores unknown options, so only the configuration that it reports reveals
+/// them.
 fn differences(wanted: &Config, got: &Config) -> Vec<String> {
     let pairs = [
-        ("subjects", format!("{:?}", wanted.subjects), format!("{:?}", got.subjects)),
-        ("storage", format!("{:?}", wanted.storage), format!("{:?}", got.storage)),
-        ("retention", format!("{:?}", wanted.retention), format!("{:?}", got.retention)),
-        ("discard", format!("{:?}", wanted.discard), format!("{:?}", got.discard)),
-        ("max_bytes", wanted.max_bytes.to_string(), got.max_bytes.to_string()),
-        ("max_age", format!("{:?}", wanted.max_age), format!("{:?}", got.max_age)),
-        ("duplicate_window", format!("{:?}", wanted.duplicate_window), format!("{:?}", got.duplicate_window)),
-        ("allow_direct", wanted.allow_direct.to_string(), got.allow_direct.to_string()),
+        (
+            "subjects",
+            format!("{:?}", wanted.subjects),
+            format!("{:?}", got.subjects),
+        ),
+        (
+            "storage",
+            format!("{:?}", wanted.storage),
+            format!("{:?}", got.storage),
+        ),
+        (
+            "retention",
+            format!("{:?}", wanted.retention),
+            format!("{:?}", got.retention),
+        ),
+        (
+            "discard",
+            format!("{:?}", wanted.discard),
+            format!("{:?}", got.discard),
+        ),
+        (
+            "max_bytes",
+            wanted.max_bytes.to_string(),
+            got.max_bytes.to_string(),
+        ),
+        (
+            "max_age",
+            format!("{:?}", wanted.max_age),
+            format!("{:?}", got.max_age),
+        ),
+        (
+            "duplicate_window",
+            format!("{:?}", wanted.duplicate_window),
+            format!("{:?}", got.duplicate_window),
+        ),
+        (
+            "allow_direct",
+            wanted.allow_direct.to_string(),
+            got.allow_direct.to_string(),
+        ),
         // 0 and -1 both mean "any number"; the server echoes -1.
-        ("max_msgs_per_subject", wanted.max_messages_per_subject.max(0).to_string(), got.max_messages_per_subject.max(0).to_string()),
+        (
+            "max_msgs_per_subject",
+            wanted.max_messages_per_subject.max(0).to_string(),
+            got.max_messages_per_subject.max(0).to_string(),
+        ),
     ];
     pairs
         .into_iter()
@@ -125,6 +182,9 @@ mod tests {
         let mut got = wanted.clone();
         assert!(differences(&wanted, &got).is_empty());
         got.allow_direct = false;
-        assert_eq!(differences(&wanted, &got), ["allow_direct: wanted true, found false"]);
+        assert_eq!(
+            differences(&wanted, &got),
+            ["allow_direct: wanted true, found false"]
+        );
     }
 }

@@ -13,11 +13,16 @@ async fn server() -> (tempfile::TempDir, NatsChild) {
 }
 
 async fn connect(server: &NatsChild) -> JetStreamBus {
-    JetStreamBus::connect(&server.url(), StreamSettings::default()).await.unwrap()
+    JetStreamBus::connect(&server.url(), StreamSettings::default())
+        .await
+        .unwrap()
 }
 
 fn reader(durable: &str) -> Subscription {
-    Subscription { durable: durable.into(), filter: "telemetry.>".into() }
+    Subscription {
+        durable: durable.into(),
+        filter: "telemetry.>".into(),
+    }
 }
 
 fn key(n: u32) -> Digest {
@@ -38,12 +43,21 @@ async fn redelivers_in_order_after_process_dies() {
         first.publish(&batch("east", n), &key(n)).await.unwrap();
     }
     let pulled = first.pull(&reader("sre"), 2, 1_000).await.unwrap();
-    first.acknowledge(&reader("sre"), pulled[0].sequence).await.unwrap();
+    first
+        .acknowledge(&reader("sre"), pulled[0].sequence)
+        .await
+        .unwrap();
     assert_eq!(first.pull(&reader("sre"), 4, 1_000).await.unwrap().len(), 4);
     drop(first);
     for _ in 0..3 {
         let next = connect(&server).await;
-        let values: Vec<_> = next.pull(&reader("sre"), 9, 1_000).await.unwrap().iter().map(value).collect();
+        let values: Vec<_> = next
+            .pull(&reader("sre"), 9, 1_000)
+            .await
+            .unwrap()
+            .iter()
+            .map(value)
+            .collect();
         assert_eq!(values, [2, 3, 4, 5, 6]);
     }
 }
@@ -51,17 +65,36 @@ async fn redelivers_in_order_after_process_dies() {
 #[tokio::test(flavor = "multi_thread")]
 async fn restarts_leave_no_consumers_behind() {
     let (_dir, server) = server().await;
-    let settings = StreamSettings { telemetry_max_age_s: 2, duplicate_window_s: 1, ..StreamSettings::default() };
-    let connect = async || JetStreamBus::connect(&server.url(), settings.clone()).await.unwrap();
+    let settings = StreamSettings {
+        telemetry_max_age_s: 2,
+        duplicate_window_s: 1,
+        ..StreamSettings::default()
+    };
+    let connect = async || {
+        JetStreamBus::connect(&server.url(), settings.clone())
+            .await
+            .unwrap()
+    };
     let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
     let first = connect().await;
     first.publish(&batch("east", 1), &key(1)).await.unwrap();
     // Earlier releases created consumers like this one.
     let stream = context.get_stream("TELEMETRY").await.unwrap();
-    let config = async_nats::jetstream::consumer::pull::Config { durable_name: Some("observer-7-g1".into()), ..Default::default() };
+    let config = async_nats::jetstream::consumer::pull::Config {
+        durable_name: Some("observer-7-g1".into()),
+        ..Default::default()
+    };
     stream.create_consumer(config).await.unwrap();
     for start in 0..3 {
-        assert_eq!(connect().await.pull(&reader(&format!("observer-{start}")), 9, 1_000).await.unwrap().len(), 1);
+        assert_eq!(
+            connect()
+                .await
+                .pull(&reader(&format!("observer-{start}")), 9, 1_000)
+                .await
+                .unwrap()
+                .len(),
+            1
+        );
     }
     let begun = std::time::Instant::now();
     let mut beat = tokio::time::interval(Duration::from_millis(200));
@@ -70,8 +103,13 @@ async fn restarts_leave_no_consumers_behind() {
         first.publish(&batch("east", n), &key(n)).await.unwrap();
         // Simulates a restart, which uses a new name.
         let stays = connect().await;
-        stays.pull(&reader(&format!("sre-{n}")), 9, 0).await.unwrap();
-        let names: Vec<String> = futures::TryStreamExt::try_collect(stream.consumer_names()).await.unwrap();
+        stays
+            .pull(&reader(&format!("sre-{n}")), 9, 0)
+            .await
+            .unwrap();
+        let names: Vec<String> = futures::TryStreamExt::try_collect(stream.consumer_names())
+            .await
+            .unwrap();
         if !names.iter().any(|name| name.starts_with("observer")) {
             break;
         }
@@ -87,9 +125,17 @@ async fn resumes_after_consumer_is_deleted() {
         bus.publish(&batch("east", n), &key(n)).await.unwrap();
     }
     let pulled = bus.pull(&reader("sre"), 2, 1_000).await.unwrap();
-    bus.acknowledge(&reader("sre"), pulled[1].sequence).await.unwrap();
+    bus.acknowledge(&reader("sre"), pulled[1].sequence)
+        .await
+        .unwrap();
     let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
-    context.get_stream("TELEMETRY").await.unwrap().delete_consumer("sre-g1").await.unwrap();
+    context
+        .get_stream("TELEMETRY")
+        .await
+        .unwrap()
+        .delete_consumer("sre-g1")
+        .await
+        .unwrap();
     let mut values = Vec::new();
     for _ in 0..10 {
         // The first attempts fail, because the consumer no longer exists.
@@ -108,7 +154,12 @@ async fn delivers_invalid_payload_as_error() {
     let bus = connect(&server).await;
     let client = async_nats::connect(server.url()).await.unwrap();
     let context = async_nats::jetstream::new(client);
-    context.publish("telemetry.east.shop.metrics", "rubbish".into()).await.unwrap().await.unwrap();
+    context
+        .publish("telemetry.east.shop.metrics", "rubbish".into())
+        .await
+        .unwrap()
+        .await
+        .unwrap();
     bus.publish(&batch("east", 1), &key(1)).await.unwrap();
     let pulled = bus.pull(&reader("sre"), 9, 1_000).await.unwrap();
     assert!(pulled[0].batch.is_err());
@@ -118,8 +169,13 @@ async fn delivers_invalid_payload_as_error() {
 #[tokio::test(flavor = "multi_thread")]
 async fn full_stream_rejects_new_batches() {
     let (_dir, server) = server().await;
-    let settings = StreamSettings { telemetry_max_bytes: 8_192, ..StreamSettings::default() };
-    let bus = JetStreamBus::connect(&server.url(), settings).await.unwrap();
+    let settings = StreamSettings {
+        telemetry_max_bytes: 8_192,
+        ..StreamSettings::default()
+    };
+    let bus = JetStreamBus::connect(&server.url(), settings)
+        .await
+        .unwrap();
     let mut accepted = Vec::new();
     let refused = loop {
         let n = accepted.len() as u32 + 1;
@@ -130,7 +186,13 @@ async fn full_stream_rejects_new_batches() {
         assert!(n < 1_000, "8 KiB cannot hold 1000 batches");
     };
     assert!(matches!(refused, PortError::Full { .. }), "{refused:?}");
-    let values: Vec<_> = bus.pull(&reader("sre"), 1_000, 1_000).await.unwrap().iter().map(value).collect();
+    let values: Vec<_> = bus
+        .pull(&reader("sre"), 1_000, 1_000)
+        .await
+        .unwrap()
+        .iter()
+        .map(value)
+        .collect();
     assert_eq!(values, accepted);
 }
 
@@ -156,17 +218,25 @@ async fn server_kill_neither_loses_nor_duplicates_batches() {
         server.kill();
         server = spawn(dir.path(), server.port()).expect("nats-server again");
     }
-    tokio::time::timeout(Duration::from_secs(90), publisher).await.expect("publishing goes on").unwrap();
+    tokio::time::timeout(Duration::from_secs(90), publisher)
+        .await
+        .expect("publishing goes on")
+        .unwrap();
     assert_eq!(bus.pull(&reader("sre"), 1, 5_000).await.unwrap().len(), 1);
     let mut values = Vec::new();
     loop {
         let pulled = bus.pull(&reader("sre"), 100, 200).await.unwrap();
         let Some(last) = pulled.last() else { break };
         values.extend(pulled.iter().map(value));
-        bus.acknowledge(&reader("sre"), last.sequence).await.unwrap();
+        bus.acknowledge(&reader("sre"), last.sequence)
+            .await
+            .unwrap();
     }
     assert_eq!(values.len(), LAST as usize, "each exactly once");
-    assert_eq!(values.into_iter().collect::<BTreeSet<_>>(), (1..=LAST).collect());
+    assert_eq!(
+        values.into_iter().collect::<BTreeSet<_>>(),
+        (1..=LAST).collect()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -177,9 +247,14 @@ async fn reader_resumes_after_server_kill() {
         bus.publish(&batch("east", n), &key(n)).await.unwrap();
     }
     let pulled = bus.pull(&reader("sre"), 2, 1_000).await.unwrap();
-    bus.acknowledge(&reader("sre"), pulled[1].sequence).await.unwrap();
+    bus.acknowledge(&reader("sre"), pulled[1].sequence)
+        .await
+        .unwrap();
     server.kill();
-    assert!(bus.pull(&reader("sre"), 9, 50).await.is_err(), "pulling from a dead server must fail");
+    assert!(
+        bus.pull(&reader("sre"), 9, 50).await.is_err(),
+        "pulling from a dead server must fail"
+    );
     let _server = spawn(dir.path(), server.port()).expect("nats-server again");
     let values: Vec<_> = loop {
         // Reconnecting takes a moment; each attempt has its own deadline.
@@ -192,8 +267,17 @@ async fn reader_resumes_after_server_kill() {
 
 #[tokio::test]
 async fn connect_fails_without_server() {
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-    let error = JetStreamBus::connect(&format!("nats://127.0.0.1:{free}"), StreamSettings::default()).await.unwrap_err();
+    let free = std::net::TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port();
+    let error = JetStreamBus::connect(
+        &format!("nats://127.0.0.1:{free}"),
+        StreamSettings::default(),
+    )
+    .await
+    .unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
 }
 
@@ -204,16 +288,32 @@ async fn gateway_buffers_up_to_limit_during_outage() {
     use picket_otlp::BusIngestor;
     let (dir, mut server) = server().await;
     let bus = std::sync::Arc::new(connect(&server).await);
-    let ingestor = BusIngestor::new(std::sync::Arc::clone(&bus), 2).with_publish_timeout(Duration::from_secs(60));
+    let ingestor = BusIngestor::new(std::sync::Arc::clone(&bus), 2)
+        .with_publish_timeout(Duration::from_secs(60));
     server.kill();
     let mut held = Box::pin(ingestor.ingest(vec![batch("east", 1), batch("east", 2)]));
-    assert!((&mut held).now_or_never().is_none(), "the request must stay pending");
+    assert!(
+        (&mut held).now_or_never().is_none(),
+        "the request must stay pending"
+    );
     let refused = ingestor.ingest(vec![batch("east", 3)]).await;
-    assert!(matches!(refused, Err(PortError::Full { .. })), "{refused:?}");
+    assert!(
+        matches!(refused, Err(PortError::Full { .. })),
+        "{refused:?}"
+    );
     let _server = spawn(dir.path(), server.port()).expect("nats-server again");
     held.await.expect("the request succeeds after the restart");
-    ingestor.ingest(vec![batch("east", 3)]).await.expect("there is room again");
-    let values: Vec<_> = bus.pull(&reader("sre"), 9, 5_000).await.unwrap().iter().map(value).collect();
+    ingestor
+        .ingest(vec![batch("east", 3)])
+        .await
+        .expect("there is room again");
+    let values: Vec<_> = bus
+        .pull(&reader("sre"), 9, 5_000)
+        .await
+        .unwrap()
+        .iter()
+        .map(value)
+        .collect();
     assert_eq!(values, [1, 2, 3]);
 }
 
@@ -222,18 +322,29 @@ async fn questions_reach_one_process_that_answers() {
     let (_dir, server) = server().await;
     let (asker, owner) = (connect(&server).await, connect(&server).await);
     let nobody = asker.ask("picket.test", b"who?".to_vec()).await;
-    assert!(matches!(nobody, Err(PortError::NotFound { .. })), "{nobody:?}");
-    let mut questions = [owner.questions("picket.test").await.unwrap(), owner.questions("picket.test").await.unwrap()];
+    assert!(
+        matches!(nobody, Err(PortError::NotFound { .. })),
+        "{nobody:?}"
+    );
+    let mut questions = [
+        owner.questions("picket.test").await.unwrap(),
+        owner.questions("picket.test").await.unwrap(),
+    ];
     // Longer than the server accepts without compression.
     let long = vec![b'x'; 3 << 20];
     let expected = long.clone();
     let answering = tokio::spawn(async move {
         let [first, second] = &mut questions;
-        let question = tokio::select! { asked = first.next() => asked, asked = second.next() => asked }.unwrap();
+        let question =
+            tokio::select! { asked = first.next() => asked, asked = second.next() => asked }
+                .unwrap();
         assert_eq!(question.text, b"who?");
         question.answer(&long).await.unwrap();
         questions
     });
-    assert_eq!(asker.ask("picket.test", b"who?".to_vec()).await.unwrap(), expected);
+    assert_eq!(
+        asker.ask("picket.test", b"who?".to_vec()).await.unwrap(),
+        expected
+    );
     answering.await.unwrap();
 }

@@ -10,8 +10,13 @@ pub(super) fn topic_subject(topic: &str) -> PortResult<String> {
     Ok(format!("{ROOT}{topic}"))
 }
 
-/// Returns the values after revision `since` of the topics that start with `prefix`, oldest first. Sends one request per value, plus one to find the end.
-pub(super) async fn latest(stream: &Stream, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
+/// Returns the values after revision `since` of the topics that start with `prefix`, oldest first.
+/// Sends one request per value, plus one to find the end.
+pub(super) async fn latest(
+    stream: &Stream,
+    prefix: &str,
+    since: u64,
+) -> PortResult<Vec<TopicValue>> {
     // The server matches whole tokens; the rest of the prefix is matched here.
     let filter = match prefix.rsplit_once('.') {
         Some((tokens, _)) => format!("{}.>", topic_subject(tokens)?),
@@ -20,17 +25,40 @@ pub(super) async fn latest(stream: &Stream, prefix: &str, since: u64) -> PortRes
     let mut values = Vec::new();
     let mut after = since;
     loop {
-        let message = match stream.direct_get_builder().sequence(after.saturating_add(1)).next_by_subject(filter.clone()).send().await {
+        let message = match stream
+            .direct_get_builder()
+            .sequence(after.saturating_add(1))
+            .next_by_subject(filter.clone())
+            .send()
+            .await
+        {
             Ok(message) => message,
-            Err(error) if matches!(error.kind(), DirectGetErrorKind::NotFound) => return Ok(values),
-            Err(error) if matches!(error.kind(), DirectGetErrorKind::TimedOut) => {
-                return Err(PortError::Timeout { what: "NATS stream PICKET_TOPICS".to_owned() });
+            Err(error) if matches!(error.kind(), DirectGetErrorKind::NotFound) => {
+                return Ok(values);
             }
-            Err(error) => return Err(PortError::Unavailable { what: "NATS stream PICKET_TOPICS".to_owned(), why: error.to_string() }),
+            Err(error) if matches!(error.kind(), DirectGetErrorKind::TimedOut) => {
+                return Err(PortError::Timeout {
+                    what: "NATS stream PICKET_TOPICS".to_owned(),
+                });
+            }
+            Err(error) => {
+                return Err(PortError::Unavailable {
+                    what: "NATS stream PICKET_TOPICS".to_owned(),
+                    why: error.to_string(),
+                });
+            }
         };
         after = message.sequence;
-        if let Some(topic) = message.subject.strip_prefix(ROOT).filter(|topic| topic.starts_with(prefix)) {
-            values.push(TopicValue { topic: topic.to_owned(), value: message.payload.to_vec(), revision: message.sequence });
+        if let Some(topic) = message
+            .subject
+            .strip_prefix(ROOT)
+            .filter(|topic| topic.starts_with(prefix))
+        {
+            values.push(TopicValue {
+                topic: topic.to_owned(),
+                value: message.payload.to_vec(),
+                revision: message.sequence,
+            });
         }
     }
 }

@@ -10,11 +10,15 @@ use axum::http::header::{AUTHORIZATION, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use opentelemetry_proto::tonic::collector::logs::v1::{ExportLogsPartialSuccess, ExportLogsServiceRequest, ExportLogsServiceResponse};
+use opentelemetry_proto::tonic::collector::logs::v1::{
+    ExportLogsPartialSuccess, ExportLogsServiceRequest, ExportLogsServiceResponse,
+};
 use opentelemetry_proto::tonic::collector::metrics::v1::{
     ExportMetricsPartialSuccess, ExportMetricsServiceRequest, ExportMetricsServiceResponse,
 };
-use opentelemetry_proto::tonic::collector::trace::v1::{ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse};
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse,
+};
 use picket_adapters::clock::RunClock;
 use picket_core::action::Digest;
 use picket_core::ids::ClusterName;
@@ -41,7 +45,11 @@ pub(super) struct Refusal {
 
 impl Refusal {
     pub(super) fn new(reason: Reason, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into(), retry_after_ms: None }
+        Self {
+            reason,
+            message: message.into(),
+            retry_after_ms: None,
+        }
     }
 
     /// Returns a retryable refusal for a request that timed out.
@@ -50,18 +58,29 @@ impl Refusal {
     }
 
     fn retry(reason: Reason, message: impl Into<String>, retry_after_ms: u64) -> Self {
-        Self { reason, message: message.into(), retry_after_ms: Some(retry_after_ms) }
+        Self {
+            reason,
+            message: message.into(),
+            retry_after_ms: Some(retry_after_ms),
+        }
     }
 
     /// Returns the `Retry-After` header, or no header if a retry would not help.
     pub(super) fn retry_after(&self) -> HeaderMap {
-        let wait = self.retry_after_ms.map(|wait_ms| (RETRY_AFTER, HeaderValue::from(wait_ms.div_ceil(1_000).max(1))));
+        let wait = self.retry_after_ms.map(|wait_ms| {
+            (
+                RETRY_AFTER,
+                HeaderValue::from(wait_ms.div_ceil(1_000).max(1)),
+            )
+        });
         wait.into_iter().collect()
     }
 
     fn of(error: &PortError) -> Self {
         match error {
-            PortError::Full { retry_after_ms, .. } => Self::retry(Reason::Full, error.to_string(), *retry_after_ms),
+            PortError::Full { retry_after_ms, .. } => {
+                Self::retry(Reason::Full, error.to_string(), *retry_after_ms)
+            }
             PortError::Unavailable { .. } | PortError::Timeout { .. } => {
                 Self::retry(Reason::Unavailable, error.to_string(), RETRY_AFTER_MS)
             }
@@ -91,7 +110,12 @@ impl<I: TelemetryIngestor> Intake<I> {
             grants: config
                 .tokens
                 .iter()
-                .map(|(token, grant)| (Digest::of(word(token).unwrap_or(token).as_bytes()).0, grant.clone()))
+                .map(|(token, grant)| {
+                    (
+                        Digest::of(word(token).unwrap_or(token).as_bytes()).0,
+                        grant.clone(),
+                    )
+                })
                 .collect(),
             token_files: config.token_files.clone(),
             clock: config.clock,
@@ -102,22 +126,34 @@ impl<I: TelemetryIngestor> Intake<I> {
     }
 
     /// Authenticates the sender and reserves a slot for the request.
-    pub(super) fn admit(&self, headers: &HeaderMap) -> Result<(TokenGrant, OwnedSemaphorePermit), Refusal> {
-        let grant = request_token(headers).and_then(|token| self.grant(&Digest::of(token.as_bytes())));
+    pub(super) fn admit(
+        &self,
+        headers: &HeaderMap,
+    ) -> Result<(TokenGrant, OwnedSemaphorePermit), Refusal> {
+        let grant =
+            request_token(headers).and_then(|token| self.grant(&Digest::of(token.as_bytes())));
         let grant = grant.ok_or_else(|| {
-            let how =
-                "send `Authorization: Bearer TOKEN` with the token of your cluster, or the token as the password of basic authentication";
+            let how = "send `Authorization: Bearer TOKEN` with the token of your cluster, or the \
+                       token as the password of basic authentication";
             Refusal::new(Reason::Unauthenticated, how)
         })?;
         let slot = Arc::clone(&self.requests)
             .try_acquire_owned()
-            .map_err(|_| Refusal::retry(Reason::Full, "too many requests at once", RETRY_AFTER_MS))?;
+            .map_err(|_| {
+                Refusal::retry(Reason::Full, "too many requests at once", RETRY_AFTER_MS)
+            })?;
         Ok((grant.clone(), slot))
     }
 
     fn grant(&self, shown: &Digest) -> Option<&TokenGrant> {
-        let of_file = || self.token_files.iter().find(|(file, _)| Digest::of(file.current().as_bytes()) == *shown);
-        self.grants.get(&shown.0).or_else(|| of_file().map(|(_, grant)| grant))
+        let of_file = || {
+            self.token_files
+                .iter()
+                .find(|(file, _)| Digest::of(file.current().as_bytes()) == *shown)
+        };
+        self.grants
+            .get(&shown.0)
+            .or_else(|| of_file().map(|(_, grant)| grant))
     }
 
     /// Returns the current event time, which is used for signals without a timestamp.
@@ -126,14 +162,22 @@ impl<I: TelemetryIngestor> Intake<I> {
     }
 
     /// Publishes an OTLP request on the bus. Returns the counts of invalid signals.
-    pub(super) async fn export<R: Export>(&self, grant: &TokenGrant, request: &R) -> Result<Rejected, Refusal> {
+    pub(super) async fn export<R: Export>(
+        &self,
+        grant: &TokenGrant,
+        request: &R,
+    ) -> Result<Rejected, Refusal> {
         let (batches, rejected) = request.normalise(&grant.cluster, self.now());
         self.publish(grant, batches).await?;
         self.rejections.count(Reason::Invalid, rejected.count);
         Ok(rejected)
     }
 
-    pub(super) async fn publish(&self, grant: &TokenGrant, mut batches: Vec<SignalBatch>) -> Result<(), Refusal> {
+    pub(super) async fn publish(
+        &self,
+        grant: &TokenGrant,
+        mut batches: Vec<SignalBatch>,
+    ) -> Result<(), Refusal> {
         if batches.is_empty() {
             return Ok(());
         }
@@ -141,7 +185,10 @@ impl<I: TelemetryIngestor> Intake<I> {
             batch.replay = grant.replay;
         }
         let number = batches.len() as u64;
-        self.ingestor.ingest(batches).await.map_err(|error| Refusal::of(&error))?;
+        self.ingestor
+            .ingest(batches)
+            .await
+            .map_err(|error| Refusal::of(&error))?;
         self.rejections.accepted(number);
         Ok(())
     }
@@ -152,21 +199,34 @@ impl<I: TelemetryIngestor> Intake<I> {
     }
 }
 
-/// Returns the bearer token or the password of basic authentication. Senders such as Falco cannot set headers, but can have a password in their URL.
+/// Returns the bearer token or the password of basic authentication. Senders such as Falco cannot
+/// set headers, but can have a password in their URL.
 fn request_token(headers: &HeaderMap) -> Option<String> {
     let (scheme, credentials) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     let credentials = credentials.trim();
     if scheme.eq_ignore_ascii_case("bearer") {
         return Some(credentials.to_owned());
     }
-    let pair = STANDARD.decode(credentials).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
-    String::from_utf8(pair).ok()?.split_once(':').map(|(_, password)| password.trim().to_owned())
+    let pair = STANDARD
+        .decode(credentials)
+        .ok()
+        .filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    String::from_utf8(pair)
+        .ok()?
+        .split_once(':')
+        .map(|(_, password)| password.trim().to_owned())
 }
 
 /// One of the three OTLP request types.
-pub(super) trait Export: prost::Message + Default + DeserializeOwned + Send + Sync + 'static {
+pub(super) trait Export:
+    prost::Message + Default + DeserializeOwned + Send + Sync + 'static
+{
     type Response: prost::Message + Default + Serialize + Send + 'static;
-    fn normalise(&self, cluster: &ClusterName, received_at: Timestamp) -> (Vec<SignalBatch>, Rejected);
+    fn normalise(
+        &self,
+        cluster: &ClusterName,
+        received_at: Timestamp,
+    ) -> (Vec<SignalBatch>, Rejected);
     /// Sets `partial_success` only if signals were rejected.
     fn response(rejected: &Rejected) -> Self::Response;
 }
@@ -175,17 +235,44 @@ macro_rules! export {
     ($request:ident, $response:ident, $partial:ident, $rejected:ident, $normalise:ident) => {
         impl Export for $request {
             type Response = $response;
-            fn normalise(&self, cluster: &ClusterName, received_at: Timestamp) -> (Vec<SignalBatch>, Rejected) {
+            fn normalise(
+                &self,
+                cluster: &ClusterName,
+                received_at: Timestamp,
+            ) -> (Vec<SignalBatch>, Rejected) {
                 $normalise(self, cluster, received_at)
             }
             fn response(rejected: &Rejected) -> $response {
-                let partial = $partial { $rejected: i64::try_from(rejected.count).unwrap_or(i64::MAX), error_message: rejected.message() };
-                $response { partial_success: (rejected.count > 0).then_some(partial) }
+                let partial = $partial {
+                    $rejected: i64::try_from(rejected.count).unwrap_or(i64::MAX),
+                    error_message: rejected.message(),
+                };
+                $response {
+                    partial_success: (rejected.count > 0).then_some(partial),
+                }
             }
         }
     };
 }
 
-export!(ExportMetricsServiceRequest, ExportMetricsServiceResponse, ExportMetricsPartialSuccess, rejected_data_points, normalise_metrics);
-export!(ExportTraceServiceRequest, ExportTraceServiceResponse, ExportTracePartialSuccess, rejected_spans, normalise_traces);
-export!(ExportLogsServiceRequest, ExportLogsServiceResponse, ExportLogsPartialSuccess, rejected_log_records, normalise_logs);
+export!(
+    ExportMetricsServiceRequest,
+    ExportMetricsServiceResponse,
+    ExportMetricsPartialSuccess,
+    rejected_data_points,
+    normalise_metrics
+);
+export!(
+    ExportTraceServiceRequest,
+    ExportTraceServiceResponse,
+    ExportTracePartialSuccess,
+    rejected_spans,
+    normalise_traces
+);
+export!(
+    ExportLogsServiceRequest,
+    ExportLogsServiceResponse,
+    ExportLogsPartialSuccess,
+    rejected_log_records,
+    normalise_logs
+);

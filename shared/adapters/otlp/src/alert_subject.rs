@@ -1,4 +1,5 @@
-//! Finds the subject of an alert from its labels. Prometheus mixes an exporter's labels with those of the measured object, and only the latter are used.
+//! Finds the subject of an alert from its labels. Prometheus mixes an exporter's labels with those
+//! of the measured object, and only the latter are used.
 
 use super::resource::owner_of_pod;
 use std::collections::BTreeMap;
@@ -18,13 +19,39 @@ const WORKLOADS: [(&str, &str); 9] = [
 ];
 /// The values of the label `workload_type` in the Kubernetes mixin.
 const WORKLOAD_TYPES: [&str; 5] = ["Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job"];
-const NAMESPACES: [&str; 4] = ["namespace", "kubernetes_namespace", "k8s_namespace_name", "service_namespace"];
+const NAMESPACES: [&str; 4] = [
+    "namespace",
+    "kubernetes_namespace",
+    "k8s_namespace_name",
+    "service_namespace",
+];
 const PODS: [&str; 4] = ["pod", "pod_name", "kubernetes_pod_name", "k8s_pod_name"];
-const NODES: [&str; 6] = ["node", "nodename", "node_name", "kubernetes_node", "k8s_node_name", "kubernetes_io_hostname"];
-const SERVICES: [&str; 6] = ["service", "service_name", "app", "app_kubernetes_io_name", "k8s_app", "job"];
-/// Prometheus adds this prefix if the exporter and the object have the same label. If any of these is present, the unprefixed labels describe the exporter.
-const RENAMED: [&str; 6] =
-    ["exported_namespace", "exported_pod", "exported_container", "exported_node", "exported_service", "exported_job"];
+const NODES: [&str; 6] = [
+    "node",
+    "nodename",
+    "node_name",
+    "kubernetes_node",
+    "k8s_node_name",
+    "kubernetes_io_hostname",
+];
+const SERVICES: [&str; 6] = [
+    "service",
+    "service_name",
+    "app",
+    "app_kubernetes_io_name",
+    "k8s_app",
+    "job",
+];
+/// Prometheus adds this prefix if the exporter and the object have the same label. If any of these
+/// is present, the unprefixed labels describe the exporter.
+const RENAMED: [&str; 6] = [
+    "exported_namespace",
+    "exported_pod",
+    "exported_container",
+    "exported_node",
+    "exported_service",
+    "exported_job",
+];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct AlertSubject {
@@ -46,7 +73,10 @@ struct Labels<'a> {
 
 impl<'a> Labels<'a> {
     fn plain(&self, name: &str) -> Option<&'a str> {
-        self.all.get(name).map(|text| text.trim()).filter(|text| !text.is_empty())
+        self.all
+            .get(name)
+            .map(|text| text.trim())
+            .filter(|text| !text.is_empty())
     }
 
     fn renamed(&self, name: &str) -> Option<&'a str> {
@@ -61,17 +91,34 @@ impl<'a> Labels<'a> {
     /// Returns the object's value of a label that the exporter may also have.
     fn shared(&self, names: &[&str]) -> Option<&'a str> {
         let renamed = names.iter().find_map(|name| self.renamed(name));
-        renamed.or_else(|| if self.is_renamed { None } else { names.iter().find_map(|name| self.plain(name)) })
+        renamed.or_else(|| {
+            if self.is_renamed {
+                None
+            } else {
+                names.iter().find_map(|name| self.plain(name))
+            }
+        })
     }
 }
 
 /// Returns the subject of the alert `name`.
 pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> AlertSubject {
-    let labels = Labels { all, is_renamed: RENAMED.iter().any(|label| all.get(*label).is_some_and(|text| !text.is_empty())) };
-    let namespace = labels.shared(&NAMESPACES).or_else(|| NAMESPACES.iter().find_map(|label| labels.plain(label)));
-    let pod = labels.shared(&PODS).filter(|pod| !is_reporter(name, pod, &labels));
+    let labels = Labels {
+        all,
+        is_renamed: RENAMED
+            .iter()
+            .any(|label| all.get(*label).is_some_and(|text| !text.is_empty())),
+    };
+    let namespace = labels
+        .shared(&NAMESPACES)
+        .or_else(|| NAMESPACES.iter().find_map(|label| labels.plain(label)));
+    let pod = labels
+        .shared(&PODS)
+        .filter(|pod| !is_reporter(name, pod, &labels));
     let is_about_nodes = is_about_nodes(name, &labels);
-    let node = labels.shared(&NODES).or_else(|| labels.of_object("node").filter(|_| is_about_nodes));
+    let node = labels
+        .shared(&NODES)
+        .or_else(|| labels.of_object("node").filter(|_| is_about_nodes));
     let of = |kind: &str, named: &str| AlertSubject {
         namespace: namespace.unwrap_or_default().to_owned(),
         kind: kind.to_owned(),
@@ -91,64 +138,112 @@ pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> Alert
         _ => None,
     };
     if let Some(node) = affected {
-        return AlertSubject { kind: "Node".to_owned(), name: node.clone(), node: Some(node), ..AlertSubject::default() };
+        return AlertSubject {
+            kind: "Node".to_owned(),
+            name: node.clone(),
+            node: Some(node),
+            ..AlertSubject::default()
+        };
     }
     if let Some(pod) = pod {
         let (kind, workload) = owner_of_pod(pod);
         return of(kind, workload);
     }
     let is_target = is_about_objects(name);
-    if let Some(service) =
-        SERVICES.iter().filter_map(|label| labels.shared(&[label])).map(strip_qualifiers).find(|s| is_target || !is_exporter(s))
+    if let Some(service) = SERVICES
+        .iter()
+        .filter_map(|label| labels.shared(&[label]))
+        .map(strip_qualifiers)
+        .find(|s| is_target || !is_exporter(s))
     {
         return of("Deployment", service);
     }
-    if let Some((host, namespace)) =
-        ["target", "server", "addr", "instance"].iter().find_map(|label| service_of_url(labels.shared(&[label])?))
+    if let Some((host, namespace)) = ["target", "server", "addr", "instance"]
+        .iter()
+        .find_map(|label| service_of_url(labels.shared(&[label])?))
     {
-        return AlertSubject { namespace: namespace.unwrap_or_default(), ..of("Deployment", &host) };
+        return AlertSubject {
+            namespace: namespace.unwrap_or_default(),
+            ..of("Deployment", &host)
+        };
     }
-    if name.is_empty() { AlertSubject::default() } else { of("Alert", name) }
+    if name.is_empty() {
+        AlertSubject::default()
+    } else {
+        of("Alert", name)
+    }
 }
 
 fn workload(labels: &Labels<'_>) -> Option<(&'static str, String)> {
-    if let Some(found) = WORKLOADS.iter().find_map(|(label, kind)| Some((*kind, labels.of_object(label)?.to_owned()))) {
+    if let Some(found) = WORKLOADS
+        .iter()
+        .find_map(|(label, kind)| Some((*kind, labels.of_object(label)?.to_owned())))
+    {
         return Some(found);
     }
     if let Some(job) = labels.of_object("job_name") {
         // A CronJob names its Jobs after itself and the scheduled minute.
-        let schedule = job.rsplit_once('-').filter(|(_, minute)| minute.len() >= 8 && minute.bytes().all(|b| b.is_ascii_digit()));
-        return Some(schedule.map_or_else(|| ("Job", job.to_owned()), |(schedule, _)| ("CronJob", schedule.to_owned())));
+        let schedule = job
+            .rsplit_once('-')
+            .filter(|(_, minute)| minute.len() >= 8 && minute.bytes().all(|b| b.is_ascii_digit()));
+        return Some(schedule.map_or_else(
+            || ("Job", job.to_owned()),
+            |(schedule, _)| ("CronJob", schedule.to_owned()),
+        ));
     }
-    let (name, kind) = (labels.of_object("workload")?, labels.of_object("workload_type").unwrap_or("Deployment"));
-    Some((WORKLOAD_TYPES.into_iter().find(|known| known.eq_ignore_ascii_case(kind))?, name.to_owned()))
+    let (name, kind) = (
+        labels.of_object("workload")?,
+        labels.of_object("workload_type").unwrap_or("Deployment"),
+    );
+    Some((
+        WORKLOAD_TYPES
+            .into_iter()
+            .find(|known| known.eq_ignore_ascii_case(kind))?,
+        name.to_owned(),
+    ))
 }
 
 /// Returns whether the pod is the exporter that measured the subject.
 fn is_reporter(alert: &str, pod: &str, labels: &Labels<'_>) -> bool {
     let workload = owner_of_pod(pod).1;
-    // An alert about pods can also be about an exporter's pod. In that case `job` names the reporting exporter.
+    // An alert about pods can also be about an exporter's pod. In that case `job` names the
+    // reporting exporter.
     let is_subject = is_about_objects(alert) && !is_about_nodes(alert, labels);
     is_exporter(workload) && !is_subject
 }
 
 fn is_exporter(name: &str) -> bool {
-    ["exporter", "kube-state-metrics", "pushgateway", "cadvisor"].iter().any(|part| name.contains(part)) || name == "kubelet"
+    ["exporter", "kube-state-metrics", "pushgateway", "cadvisor"]
+        .iter()
+        .any(|part| name.contains(part))
+        || name == "kubelet"
 }
 
-/// Recognizes alerts on Kubernetes objects and scrape targets by the names that kube-prometheus and similar rule sets use.
+/// Recognizes alerts on Kubernetes objects and scrape targets by the names that kube-prometheus and
+/// similar rule sets use.
 fn is_about_objects(alert: &str) -> bool {
-    ["Kube", "Pod", "Container", "Target", "CPUThrottling"].iter().any(|start| alert.starts_with(start))
+    ["Kube", "Pod", "Container", "Target", "CPUThrottling"]
+        .iter()
+        .any(|start| alert.starts_with(start))
 }
 
 /// Recognizes alerts on nodes by their name or by the node exporter's job.
 fn is_about_nodes(alert: &str, labels: &Labels<'_>) -> bool {
-    let rest = ["KubernetesNode", "KubeNode", "Kubelet", "Node", "Host"].iter().find_map(|start| alert.strip_prefix(start));
-    let is_named = rest.is_some_and(|rest| !rest.starts_with("JS") && !rest.starts_with(|c: char| c.is_lowercase()));
-    is_named || (labels.plain("job").is_some_and(|job| strip_qualifiers(job).ends_with("node-exporter")) && !is_about_objects(alert))
+    let rest = ["KubernetesNode", "KubeNode", "Kubelet", "Node", "Host"]
+        .iter()
+        .find_map(|start| alert.strip_prefix(start));
+    let is_named = rest.is_some_and(|rest| {
+        !rest.starts_with("JS") && !rest.starts_with(|c: char| c.is_lowercase())
+    });
+    is_named
+        || (labels
+            .plain("job")
+            .is_some_and(|job| strip_qualifiers(job).ends_with("node-exporter"))
+            && !is_about_objects(alert))
 }
 
-/// Extracts the name from `namespace/name` (Prometheus Operator jobs) or `name@provider` (Traefik services).
+/// Extracts the name from `namespace/name` (Prometheus Operator jobs) or `name@provider` (Traefik
+/// services).
 fn strip_qualifiers(name: &str) -> &str {
     let name = name.rsplit('/').next().unwrap_or(name);
     name.split('@').next().unwrap_or(name)
@@ -164,7 +259,8 @@ fn host(instance: &str) -> Option<String> {
     (!host.is_empty()).then(|| host.to_owned())
 }
 
-/// Returns the service and namespace in a probe address such as `redis://redis.shop.svc:6379`, or `None` for an IP address.
+/// Returns the service and namespace in a probe address such as `redis://redis.shop.svc:6379`, or
+/// `None` for an IP address.
 fn service_of_url(address: &str) -> Option<(String, Option<String>)> {
     let authority = address.split_once("://").map_or(address, |(_, rest)| rest);
     let authority = authority.split(['/', '?']).next()?;
@@ -186,7 +282,13 @@ mod tests {
     use super::*;
 
     fn written(name: &str, pairs: &[(&str, &str)]) -> String {
-        let subject = alert_subject(name, &pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect());
+        let subject = alert_subject(
+            name,
+            &pairs
+                .iter()
+                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
+                .collect(),
+        );
         format!("{} {}/{}", subject.namespace, subject.kind, subject.name)
     }
 
@@ -194,54 +296,149 @@ mod tests {
     fn subject_is_object_not_exporter() {
         let ksm = ("pod", "monitoring-kube-state-metrics-5c6b55bbf9-h892t");
         let ksm_job = ("job", "kube-state-metrics");
-        let node_exporter =
-            [("job", "node-exporter"), ("pod", "node-exporter-x2x9k"), ("namespace", "monitoring"), ("instance", "10.0.0.21:9100")];
+        let node_exporter = [
+            ("job", "node-exporter"),
+            ("pod", "node-exporter-x2x9k"),
+            ("namespace", "monitoring"),
+            ("instance", "10.0.0.21:9100"),
+        ];
         for (name, labels, about) in [
-            ("KubeDeploymentReplicasMismatch", vec![ksm, ksm_job, ("namespace", "shop"), ("deployment", "cart")], "shop Deployment/cart"),
-            ("KubeStatefulSetReplicasMismatch", vec![ksm, ksm_job, ("namespace", "shop"), ("statefulset", "db")], "shop StatefulSet/db"),
+            (
+                "KubeDeploymentReplicasMismatch",
+                vec![ksm, ksm_job, ("namespace", "shop"), ("deployment", "cart")],
+                "shop Deployment/cart",
+            ),
+            (
+                "KubeStatefulSetReplicasMismatch",
+                vec![ksm, ksm_job, ("namespace", "shop"), ("statefulset", "db")],
+                "shop StatefulSet/db",
+            ),
             (
                 "KubeDaemonSetRolloutStuck",
-                vec![ksm, ksm_job, ("namespace", "kube-system"), ("daemonset", "cni")],
+                vec![
+                    ksm,
+                    ksm_job,
+                    ("namespace", "kube-system"),
+                    ("daemonset", "cni"),
+                ],
                 "kube-system DaemonSet/cni",
             ),
-            ("KubeJobFailed", vec![ksm, ksm_job, ("namespace", "shop"), ("job_name", "backup-28391040")], "shop CronJob/backup"),
-            ("KubeJobFailed", vec![ksm, ksm_job, ("namespace", "shop"), ("job_name", "migrate")], "shop Job/migrate"),
-            ("KubePodCrashLooping", vec![ksm_job, ("namespace", "shop"), ("pod", "cart-7d4b9c6f5-x2x9k")], "shop Deployment/cart"),
-            ("KubePodNotReady", vec![ksm_job, ("namespace", "shop"), ("pod", "db-0")], "shop StatefulSet/db"),
+            (
+                "KubeJobFailed",
+                vec![
+                    ksm,
+                    ksm_job,
+                    ("namespace", "shop"),
+                    ("job_name", "backup-28391040"),
+                ],
+                "shop CronJob/backup",
+            ),
+            (
+                "KubeJobFailed",
+                vec![ksm, ksm_job, ("namespace", "shop"), ("job_name", "migrate")],
+                "shop Job/migrate",
+            ),
             (
                 "KubePodCrashLooping",
-                vec![ksm_job, ("namespace", "monitoring"), ("pod", "node-exporter-x2x9k")],
+                vec![
+                    ksm_job,
+                    ("namespace", "shop"),
+                    ("pod", "cart-7d4b9c6f5-x2x9k"),
+                ],
+                "shop Deployment/cart",
+            ),
+            (
+                "KubePodNotReady",
+                vec![ksm_job, ("namespace", "shop"), ("pod", "db-0")],
+                "shop StatefulSet/db",
+            ),
+            (
+                "KubePodCrashLooping",
+                vec![
+                    ksm_job,
+                    ("namespace", "monitoring"),
+                    ("pod", "node-exporter-x2x9k"),
+                ],
                 "monitoring DaemonSet/node-exporter",
             ),
-            ("KubeNodeNotReady", vec![ksm, ksm_job, ("namespace", "monitoring"), ("node", "worker-3")], " Node/worker-3"),
-            ("KubeletTooManyPods", vec![("node", "worker-3"), ("instance", "10.0.0.23:10250")], " Node/worker-3"),
-            ("NodeFilesystemAlmostOutOfSpace", node_exporter.to_vec(), " Node/10.0.0.21"),
+            (
+                "KubeNodeNotReady",
+                vec![
+                    ksm,
+                    ksm_job,
+                    ("namespace", "monitoring"),
+                    ("node", "worker-3"),
+                ],
+                " Node/worker-3",
+            ),
+            (
+                "KubeletTooManyPods",
+                vec![("node", "worker-3"), ("instance", "10.0.0.23:10250")],
+                " Node/worker-3",
+            ),
+            (
+                "NodeFilesystemAlmostOutOfSpace",
+                node_exporter.to_vec(),
+                " Node/10.0.0.21",
+            ),
             ("DiskSlow", node_exporter.to_vec(), " Node/10.0.0.21"),
-            ("HostOutOfMemory", vec![("instance", "[fd00::21]:9100")], " Node/fd00::21"),
+            (
+                "HostOutOfMemory",
+                vec![("instance", "[fd00::21]:9100")],
+                " Node/fd00::21",
+            ),
             (
                 "NodeJSHeapHigh",
-                vec![("namespace", "shop"), ("pod", "web-7d4b9c6f5-x2x9k"), ("instance", "10.2.0.1:3000")],
+                vec![
+                    ("namespace", "shop"),
+                    ("pod", "web-7d4b9c6f5-x2x9k"),
+                    ("instance", "10.2.0.1:3000"),
+                ],
                 "shop Deployment/web",
             ),
             (
                 "TargetDown",
-                vec![("job", "node-exporter"), ("namespace", "monitoring"), ("service", "node-exporter")],
+                vec![
+                    ("job", "node-exporter"),
+                    ("namespace", "monitoring"),
+                    ("service", "node-exporter"),
+                ],
                 "monitoring Deployment/node-exporter",
             ),
             (
                 "KubePersistentVolumeFillingUp",
-                vec![("job", "kubelet"), ("node", "worker-3"), ("namespace", "shop"), ("persistentvolumeclaim", "data-db-0")],
+                vec![
+                    ("job", "kubelet"),
+                    ("node", "worker-3"),
+                    ("namespace", "shop"),
+                    ("persistentvolumeclaim", "data-db-0"),
+                ],
                 "shop PersistentVolumeClaim/data-db-0",
             ),
             (
                 "RedisDown",
-                vec![("job", "redis-exporter"), ("pod", "redis-exporter-7d4b9c6f5-x2x9k"), ("instance", "redis://cache.shop.svc:6379")],
+                vec![
+                    ("job", "redis-exporter"),
+                    ("pod", "redis-exporter-7d4b9c6f5-x2x9k"),
+                    ("instance", "redis://cache.shop.svc:6379"),
+                ],
                 "shop Deployment/cache",
             ),
-            ("ProbeFailed", vec![("job", "blackbox-exporter"), ("instance", "https://shop.example/login")], " Deployment/shop.example"),
+            (
+                "ProbeFailed",
+                vec![
+                    ("job", "blackbox-exporter"),
+                    ("instance", "https://shop.example/login"),
+                ],
+                " Deployment/shop.example",
+            ),
             (
                 "PostgresqlDown",
-                vec![("job", "postgres-exporter"), ("instance", "10.2.0.7:9187"), ("namespace", "db")],
+                vec![
+                    ("job", "postgres-exporter"),
+                    ("instance", "10.2.0.7:9187"),
+                    ("namespace", "db"),
+                ],
                 "db Alert/PostgresqlDown",
             ),
         ] {
@@ -251,27 +448,81 @@ mod tests {
 
     #[test]
     fn prefers_exported_labels() {
-        let exporter = [("namespace", "monitoring"), ("pod", "kube-state-metrics-5c6b55bbf9-h892t"), ("service", "kube-state-metrics")];
+        let exporter = [
+            ("namespace", "monitoring"),
+            ("pod", "kube-state-metrics-5c6b55bbf9-h892t"),
+            ("service", "kube-state-metrics"),
+        ];
         let with = |more: &[(&'static str, &'static str)]| [&exporter[..], more].concat();
         assert_eq!(
-            written("KubePodCrashLooping", &with(&[("exported_namespace", "shop"), ("exported_pod", "checkout-7d4b9c6f5-x2x9k")])),
+            written(
+                "KubePodCrashLooping",
+                &with(&[
+                    ("exported_namespace", "shop"),
+                    ("exported_pod", "checkout-7d4b9c6f5-x2x9k")
+                ])
+            ),
             "shop Deployment/checkout"
         );
-        assert_eq!(written("Stuck", &with(&[("exported_namespace", "shop"), ("deployment", "cart")])), "shop Deployment/cart");
-        assert_eq!(written("BackupOld", &with(&[("exported_job", "backup")])), "monitoring Deployment/backup");
         assert_eq!(
-            written("SlowRoute", &[("namespace", "ingress-nginx"), ("exported_namespace", "shop"), ("exported_service", "cart")]),
+            written(
+                "Stuck",
+                &with(&[("exported_namespace", "shop"), ("deployment", "cart")])
+            ),
+            "shop Deployment/cart"
+        );
+        assert_eq!(
+            written("BackupOld", &with(&[("exported_job", "backup")])),
+            "monitoring Deployment/backup"
+        );
+        assert_eq!(
+            written(
+                "SlowRoute",
+                &[
+                    ("namespace", "ingress-nginx"),
+                    ("exported_namespace", "shop"),
+                    ("exported_service", "cart")
+                ]
+            ),
             "shop Deployment/cart"
         );
     }
 
     #[test]
     fn reads_alternative_workload_labels() {
-        assert_eq!(written("Slow", &[("namespace", "shop"), ("workload", "db"), ("workload_type", "statefulset")]), "shop StatefulSet/db");
-        assert_eq!(written("Slow", &[("k8s_namespace_name", "shop"), ("k8s_deployment_name", "cart")]), "shop Deployment/cart");
-        assert_eq!(written("Slow", &[("service_name", "cart"), ("service_namespace", "shop")]), "shop Deployment/cart");
+        assert_eq!(
+            written(
+                "Slow",
+                &[
+                    ("namespace", "shop"),
+                    ("workload", "db"),
+                    ("workload_type", "statefulset")
+                ]
+            ),
+            "shop StatefulSet/db"
+        );
+        assert_eq!(
+            written(
+                "Slow",
+                &[
+                    ("k8s_namespace_name", "shop"),
+                    ("k8s_deployment_name", "cart")
+                ]
+            ),
+            "shop Deployment/cart"
+        );
+        assert_eq!(
+            written(
+                "Slow",
+                &[("service_name", "cart"), ("service_namespace", "shop")]
+            ),
+            "shop Deployment/cart"
+        );
         assert_eq!(written("Slow", &[("job", "shop/cart")]), " Deployment/cart");
-        assert_eq!(written("High memory usage", &[("team", "blue")]), " Alert/High memory usage");
+        assert_eq!(
+            written("High memory usage", &[("team", "blue")]),
+            " Alert/High memory usage"
+        );
         assert_eq!(written("", &[]), " /");
     }
 }

@@ -1,4 +1,5 @@
-//! Parses the webhooks of Alertmanager (version 4) and Grafana (version 1), which have the same format.
+//! Parses the webhooks of Alertmanager (version 4) and Grafana (version 1), which have the same
+//! format.
 
 use super::alert_subject::alert_subject;
 use super::attributes::{insert_text, sanitize};
@@ -6,57 +7,108 @@ use super::batches::Batches;
 use super::json::body_text;
 use super::logs::BODY_BYTES_MAX;
 use picket_core::action::Digest;
-use picket_core::alert::{ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS};
+use picket_core::alert::{
+    ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS,
+};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::{LogRecord, Resource, Signal, SignalBatch, SignalKind};
 use picket_core::time::Timestamp;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// The annotations that a diagnosis shows. They take precedence over labels if there are too many attributes.
-const ANNOTATIONS: [&str; 6] = ["summary", "description", "message", "runbook_url", "runbook", "dashboard_url"];
+/// The annotations that a diagnosis shows. They take precedence over labels if there are too many
+/// attributes.
+const ANNOTATIONS: [&str; 6] = [
+    "summary",
+    "description",
+    "message",
+    "runbook_url",
+    "runbook",
+    "dashboard_url",
+];
 /// Labels that may contain the severity of an alert.
 const SEVERITIES: [&str; 4] = ["severity", "priority", "level", "criticality"];
-/// Timestamps are rounded down to this interval, so that the bus deduplicates a message that is resent within it.
+/// Timestamps are rounded down to this interval, so that the bus deduplicates a message that is
+/// resent within it.
 const RESENT_WITHIN_MS: i64 = 5_000;
 
 /// Converts each alert to a log record of its subject, with the labels as attributes.
-pub(super) fn alerts(body: &[u8], cluster: &ClusterName, received_at: Timestamp) -> Result<Vec<SignalBatch>, String> {
-    let message: Value = serde_json::from_str(&body_text(body)?).map_err(|error| format!("the body is not valid JSON: {error}"))?;
-    let message = message.as_object().ok_or("expected one message from Alertmanager or Grafana as a JSON object")?;
+pub(super) fn alerts(
+    body: &[u8],
+    cluster: &ClusterName,
+    received_at: Timestamp,
+) -> Result<Vec<SignalBatch>, String> {
+    let message: Value = serde_json::from_str(&body_text(body)?)
+        .map_err(|error| format!("the body is not valid JSON: {error}"))?;
+    let message = message
+        .as_object()
+        .ok_or("expected one message from Alertmanager or Grafana as a JSON object")?;
     let version = text(message, "version");
     if !["4", "1", ""].contains(&version.as_str()) {
-        return Err(format!("version `{}` is not supported: expected 4 (Alertmanager) or 1 (Grafana)", sanitize(&version, 16)));
+        return Err(format!(
+            "version `{}` is not supported: expected 4 (Alertmanager) or 1 (Grafana)",
+            sanitize(&version, 16)
+        ));
     }
     let alerts: &[Value] = match message.get("alerts") {
         Some(Value::Array(alerts)) => alerts,
         Some(Value::Null) => &[],
         Some(_) => return Err("`alerts` is not a list".to_owned()),
-        None => return Err("`alerts` is missing: expected a webhook message from Alertmanager or Grafana".to_owned()),
+        None => {
+            return Err(
+                "`alerts` is missing: expected a webhook message from Alertmanager or Grafana"
+                    .to_owned(),
+            );
+        }
     };
     let mut batches = Batches::new(cluster);
     for (number, alert) in alerts.iter().enumerate() {
-        let alert = alert.as_object().ok_or_else(|| format!("alert {} of the message is not a JSON object", number + 1))?;
-        batches.push(SignalKind::Logs, Signal::Log(record(alert, message, cluster, received_at)));
+        let alert = alert
+            .as_object()
+            .ok_or_else(|| format!("alert {} of the message is not a JSON object", number + 1))?;
+        batches.push(
+            SignalKind::Logs,
+            Signal::Log(record(alert, message, cluster, received_at)),
+        );
     }
     Ok(batches.finish().0)
 }
 
-fn record(alert: &Map<String, Value>, message: &Map<String, Value>, cluster: &ClusterName, received_at: Timestamp) -> LogRecord {
+fn record(
+    alert: &Map<String, Value>,
+    message: &Map<String, Value>,
+    cluster: &ClusterName,
+    received_at: Timestamp,
+) -> LogRecord {
     let (labels, annotations) = (texts(alert, "labels"), texts(alert, "annotations"));
     let ends_at = time(alert, "endsAt");
-    let status = [text(alert, "status"), text(message, "status")].into_iter().find(|status| !status.is_empty());
+    let status = [text(alert, "status"), text(message, "status")]
+        .into_iter()
+        .find(|status| !status.is_empty());
     let is_resolved = match &status {
         Some(status) => status.eq_ignore_ascii_case(RESOLVED),
         None => ends_at.is_some_and(|end| end <= received_at),
     };
-    let name = labels.get("alertname").map(|name| sanitize(name, 255)).unwrap_or_default();
-    let level = SEVERITIES.iter().find_map(|label| Level::from_name(labels.get(*label)?)).unwrap_or(Level::Error);
+    let name = labels
+        .get("alertname")
+        .map(|name| sanitize(name, 255))
+        .unwrap_or_default();
+    let level = SEVERITIES
+        .iter()
+        .find_map(|label| Level::from_name(labels.get(*label)?))
+        .unwrap_or(Level::Error);
 
     let mut attributes = BTreeMap::new();
-    insert_text(&mut attributes, STATUS, if is_resolved { RESOLVED } else { "firing" });
+    insert_text(
+        &mut attributes,
+        STATUS,
+        if is_resolved { RESOLVED } else { "firing" },
+    );
     insert_text(&mut attributes, FINGERPRINT, &fingerprint(alert, &labels));
-    for (name, at) in [(STARTS_AT, time(alert, "startsAt")), (ENDS_AT, ends_at.filter(|_| is_resolved))] {
+    for (name, at) in [
+        (STARTS_AT, time(alert, "startsAt")),
+        (ENDS_AT, ends_at.filter(|_| is_resolved)),
+    ] {
         if let Some(at) = at {
             insert_text(&mut attributes, name, &at.0.to_string());
         }
@@ -70,11 +122,15 @@ fn record(alert: &Map<String, Value>, message: &Map<String, Value>, cluster: &Cl
         }
     }
     // These labels come first, so that they are kept if there are too many.
-    let known = ["alertname", "severity"].into_iter().filter_map(|label| labels.get_key_value(label));
+    let known = ["alertname", "severity"]
+        .into_iter()
+        .filter_map(|label| labels.get_key_value(label));
     for (label, value) in known.chain(&labels) {
         insert_text(&mut attributes, &format!("{LABEL}{label}"), value);
     }
-    let description = ["description", "message", "summary"].iter().find_map(|name| annotations.get(*name).filter(|text| !text.is_empty()));
+    let description = ["description", "message", "summary"]
+        .iter()
+        .find_map(|name| annotations.get(*name).filter(|text| !text.is_empty()));
     LogRecord {
         resource: resource(&name, &labels, cluster),
         at: Timestamp(received_at.0 - received_at.0.rem_euclid(RESENT_WITHIN_MS)),
@@ -87,7 +143,12 @@ fn record(alert: &Map<String, Value>, message: &Map<String, Value>, cluster: &Cl
 /// Returns the id that incidents use for the subject of an alert with these labels.
 #[must_use]
 pub fn service_of_alert(labels: &BTreeMap<String, String>, cluster: &ClusterName) -> ServiceId {
-    resource(labels.get("alertname").map_or("", String::as_str), labels, cluster).service
+    resource(
+        labels.get("alertname").map_or("", String::as_str),
+        labels,
+        cluster,
+    )
+    .service
 }
 
 fn resource(name: &str, labels: &BTreeMap<String, String>, cluster: &ClusterName) -> Resource {
@@ -98,7 +159,12 @@ fn resource(name: &str, labels: &BTreeMap<String, String>, cluster: &ClusterName
         name => ServiceId::of_workload(cluster.clone(), &namespace, &subject.kind, name),
     };
     let cut = |text: String| sanitize(&text, 255);
-    Resource { service, pod: subject.pod.map(cut), node: subject.node.map(cut), ..Resource::default() }
+    Resource {
+        service,
+        pod: subject.pod.map(cut),
+        node: subject.node.map(cut),
+        ..Resource::default()
+    }
 }
 
 /// Returns the alert's fingerprint. Hand-written alerts have none and get a digest of their labels.
@@ -107,14 +173,19 @@ fn fingerprint(alert: &Map<String, Value>, labels: &BTreeMap<String, String>) ->
     if !own.is_empty() {
         return own;
     }
-    let all: Vec<&str> = labels.iter().flat_map(|(name, value)| [name.as_str(), value.as_str()]).collect();
+    let all: Vec<&str> = labels
+        .iter()
+        .flat_map(|(name, value)| [name.as_str(), value.as_str()])
+        .collect();
     Digest::of(all.join("\u{1f}").as_bytes()).0
 }
 
 /// Extracts the rule's expression from Prometheus' graph link.
 fn expression(generator_url: &str) -> Option<String> {
     let url = reqwest::Url::parse(generator_url).ok()?;
-    url.query_pairs().find(|(name, value)| name == "g0.expr" && !value.is_empty()).map(|(_, value)| value.into_owned())
+    url.query_pairs()
+        .find(|(name, value)| name == "g0.expr" && !value.is_empty())
+        .map(|(_, value)| value.into_owned())
 }
 
 /// Returns `None` for an unset time, which senders write as the year 1.
@@ -130,7 +201,12 @@ fn text(map: &Map<String, Value>, name: &str) -> String {
 /// Returns the non-empty values of a map field as text. A null or missing field gives an empty map.
 fn texts(map: &Map<String, Value>, name: &str) -> BTreeMap<String, String> {
     let values = map.get(name).and_then(Value::as_object);
-    values.into_iter().flatten().map(|(name, value)| (name.clone(), plain(value))).filter(|(_, text)| !text.is_empty()).collect()
+    values
+        .into_iter()
+        .flatten()
+        .map(|(name, value)| (name.clone(), plain(value)))
+        .filter(|(_, text)| !text.is_empty())
+        .collect()
 }
 
 pub(super) fn plain(value: &Value) -> String {

@@ -4,7 +4,8 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use std::collections::BTreeMap;
 
-/// The maximum number of attributes per set; further ones are dropped. Together with the length limits, this keeps a signal far below the size limit of a batch.
+/// The maximum number of attributes per set; further ones are dropped. Together with the length
+/// limits, this keeps a signal far below the size limit of a batch.
 pub(super) const ATTRIBUTES_MAX: usize = 64;
 const KEY_BYTES_MAX: usize = 128;
 const VALUE_BYTES_MAX: usize = 1_024;
@@ -15,14 +16,23 @@ const DEPTH_MAX: usize = 8;
 pub(super) fn attributes(pairs: &[KeyValue]) -> BTreeMap<String, String> {
     let mut map = BTreeMap::new();
     for pair in pairs {
-        insert(&mut map, &pair.key, || text_of(pair.value.as_ref(), VALUE_BYTES_MAX));
+        insert(&mut map, &pair.key, || {
+            text_of(pair.value.as_ref(), VALUE_BYTES_MAX)
+        });
     }
     map
 }
 
 /// Adds an attribute, unless its key is invalid or the set is full.
-pub(super) fn insert(map: &mut BTreeMap<String, String>, key: &str, value: impl FnOnce() -> String) {
-    if key.is_empty() || key.len() > KEY_BYTES_MAX || (map.len() >= ATTRIBUTES_MAX && !map.contains_key(key)) {
+pub(super) fn insert(
+    map: &mut BTreeMap<String, String>,
+    key: &str,
+    value: impl FnOnce() -> String,
+) {
+    if key.is_empty()
+        || key.len() > KEY_BYTES_MAX
+        || (map.len() >= ATTRIBUTES_MAX && !map.contains_key(key))
+    {
         return;
     }
     map.insert(sanitize(key, KEY_BYTES_MAX), value());
@@ -33,19 +43,29 @@ pub(super) fn insert_text(map: &mut BTreeMap<String, String>, key: &str, value: 
     insert(map, key, || sanitize(value, VALUE_BYTES_MAX));
 }
 
-/// Truncates the text to `bytes_max` and replaces control characters, each of which would take six bytes in JSON.
+/// Truncates the text to `bytes_max` and replaces control characters, each of which would take six
+/// bytes in JSON.
 pub(super) fn sanitize(text: &str, bytes_max: usize) -> String {
     let text = &text[..text.floor_char_boundary(bytes_max)];
     // Fast path for the common case.
     if is_printable_ascii(text) {
         return text.to_owned();
     }
-    text.chars().map(|c| if c.is_control() && c != '\n' && c != '\t' { ' ' } else { c }).collect()
+    text.chars()
+        .map(|c| {
+            if c.is_control() && c != '\n' && c != '\t' {
+                ' '
+            } else {
+                c
+            }
+        })
+        .collect()
 }
 
 /// Has no early exit, so that the compiler can vectorise it.
 fn is_printable_ascii(text: &str) -> bool {
-    text.bytes().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
+    text.bytes()
+        .fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
 }
 
 /// Converts a value to text. Values other than strings are formatted as JSON.
@@ -68,11 +88,15 @@ fn write_value(out: &mut String, value: &Value, bytes_max: usize, depth: usize) 
     }
     match value {
         Value::StringValue(text) if depth == 0 => out.push_str(text),
-        Value::StringValue(text) => out.push_str(&serde_json::Value::from(sanitize(text, bytes_max)).to_string()),
+        Value::StringValue(text) => {
+            out.push_str(&serde_json::Value::from(sanitize(text, bytes_max)).to_string())
+        }
         Value::BoolValue(flag) => out.push_str(if *flag { "true" } else { "false" }),
         Value::IntValue(number) => out.push_str(&number.to_string()),
         Value::DoubleValue(number) => out.push_str(&number.to_string()),
-        Value::BytesValue(bytes) => out.push_str(&hex::encode(&bytes[..bytes.len().min(bytes_max)])),
+        Value::BytesValue(bytes) => {
+            out.push_str(&hex::encode(&bytes[..bytes.len().min(bytes_max)]))
+        }
         Value::StringValueStrindex(_) => {}
         Value::ArrayValue(array) => {
             out.push('[');
@@ -90,7 +114,9 @@ fn write_value(out: &mut String, value: &Value, bytes_max: usize, depth: usize) 
                 if n > 0 {
                     out.push(',');
                 }
-                out.push_str(&serde_json::Value::from(sanitize(&pair.key, KEY_BYTES_MAX)).to_string());
+                out.push_str(
+                    &serde_json::Value::from(sanitize(&pair.key, KEY_BYTES_MAX)).to_string(),
+                );
                 out.push(':');
                 match &pair.value {
                     Some(item) => write_item(out, item, bytes_max, depth),
@@ -117,16 +143,31 @@ mod tests {
     use super::*;
 
     fn pair(key: &str, value: Value) -> KeyValue {
-        KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
+        KeyValue {
+            key: key.into(),
+            value: Some(AnyValue { value: Some(value) }),
+            ..KeyValue::default()
+        }
     }
 
     #[test]
     fn sets_keys_and_values_are_bounded() {
-        let many: Vec<_> = (0..200).map(|n| pair(&format!("k{n:03}"), Value::StringValue("é".repeat(2_000)))).collect();
+        let many: Vec<_> = (0..200)
+            .map(|n| pair(&format!("k{n:03}"), Value::StringValue("é".repeat(2_000))))
+            .collect();
         let map = attributes(&many);
         assert_eq!(map.len(), ATTRIBUTES_MAX);
-        assert!(map.values().all(|v| v.len() <= VALUE_BYTES_MAX && v.chars().all(|c| c == 'é')));
-        assert!(attributes(&[pair(&"k".repeat(129), Value::BoolValue(true)), pair("", Value::BoolValue(true))]).is_empty());
+        assert!(
+            map.values()
+                .all(|v| v.len() <= VALUE_BYTES_MAX && v.chars().all(|c| c == 'é'))
+        );
+        assert!(
+            attributes(&[
+                pair(&"k".repeat(129), Value::BoolValue(true)),
+                pair("", Value::BoolValue(true))
+            ])
+            .is_empty()
+        );
     }
 
     #[test]
@@ -137,14 +178,24 @@ mod tests {
             values: vec![pair(
                 "a\"",
                 Value::ArrayValue(ArrayValue {
-                    values: vec![any(Value::IntValue(-3)), any(Value::StringValue("x".into())), AnyValue { value: None }],
+                    values: vec![
+                        any(Value::IntValue(-3)),
+                        any(Value::StringValue("x".into())),
+                        AnyValue { value: None },
+                    ],
                 }),
             )],
         });
         assert_eq!(text_of(Some(&any(list)), 99), r#"{"a\"":[-3,"x",null]}"#);
         assert_eq!(text_of(Some(&any(Value::DoubleValue(0.5))), 99), "0.5");
-        assert_eq!(text_of(Some(&any(Value::BytesValue(vec![0, 255]))), 99), "00ff");
-        assert_eq!(text_of(Some(&any(Value::StringValue("a\u{0}b".into()))), 99), "a b");
+        assert_eq!(
+            text_of(Some(&any(Value::BytesValue(vec![0, 255]))), 99),
+            "00ff"
+        );
+        assert_eq!(
+            text_of(Some(&any(Value::StringValue("a\u{0}b".into()))), 99),
+            "a b"
+        );
         assert_eq!(text_of(None, 99), "");
     }
 }

@@ -28,7 +28,11 @@ impl Rejected {
     /// Returns the message for `partial_success`, which is empty if nothing was rejected.
     #[must_use]
     pub fn message(&self) -> String {
-        self.reasons.iter().map(|(reason, count)| format!("{count} {reason}")).collect::<Vec<_>>().join(", ")
+        self.reasons
+            .iter()
+            .map(|(reason, count)| format!("{count} {reason}"))
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 }
 
@@ -42,7 +46,12 @@ pub struct Batches {
 
 impl Batches {
     pub fn new(cluster: &ClusterName) -> Self {
-        Self { cluster: cluster.clone(), open: BTreeMap::new(), closed: Vec::new(), rejected: Rejected::default() }
+        Self {
+            cluster: cluster.clone(),
+            open: BTreeMap::new(),
+            closed: Vec::new(),
+            rejected: Rejected::default(),
+        }
     }
 
     pub fn push(&mut self, kind: SignalKind, signal: Signal) {
@@ -54,7 +63,10 @@ impl Batches {
             "" => "_",
             namespace => namespace,
         };
-        let (signals, size) = self.open.entry((namespace.to_owned(), kind)).or_insert_with(|| (Vec::new(), ENVELOPE_BYTES));
+        let (signals, size) = self
+            .open
+            .entry((namespace.to_owned(), kind))
+            .or_insert_with(|| (Vec::new(), ENVELOPE_BYTES));
         if signals.len() < BATCH_SIGNALS_MAX && *size + bytes <= BATCH_BYTES_MAX {
             *size += bytes;
             return signals.push(signal);
@@ -66,7 +78,13 @@ impl Batches {
     }
 
     fn close(&mut self, namespace: String, kind: SignalKind, signals: Vec<Signal>) {
-        self.closed.push(SignalBatch { cluster: self.cluster.clone(), namespace, kind, replay: false, signals });
+        self.closed.push(SignalBatch {
+            cluster: self.cluster.clone(),
+            namespace,
+            kind,
+            replay: false,
+            signals,
+        });
     }
 
     pub fn finish(mut self) -> (Vec<SignalBatch>, Rejected) {
@@ -84,11 +102,14 @@ mod tests {
     #[test]
     fn batches_are_bounded_and_of_one_namespace() {
         let mut batches = Batches::new(&"east".into());
-        let template = picket_adapters::conformance::batch("east", 1).signals.remove(0);
+        let template = picket_adapters::conformance::batch("east", 1)
+            .signals
+            .remove(0);
         for n in 0..1_300 {
             let mut signal = template.clone();
             if let Signal::Metric(point) = &mut signal {
-                point.resource.service.namespace = if n % 13 == 0 { "b".into() } else { "a".into() };
+                point.resource.service.namespace =
+                    if n % 13 == 0 { "b".into() } else { "a".into() };
                 if n % 2 == 0 {
                     point.attributes.insert("long".into(), "x".repeat(3_000));
                 }
@@ -97,11 +118,19 @@ mod tests {
         }
         let (batches, rejected) = batches.finish();
         assert_eq!(rejected, Rejected::default());
-        assert_eq!(batches.iter().map(|b| b.signals.len()).sum::<usize>(), 1_300);
+        assert_eq!(
+            batches.iter().map(|b| b.signals.len()).sum::<usize>(),
+            1_300
+        );
         for batch in &batches {
             assert!(batch.signals.len() <= BATCH_SIGNALS_MAX);
             assert!(serde_json::to_vec(batch).unwrap().len() < BATCH_BYTES_MAX);
-            assert!(batch.signals.iter().all(|s| s.resource().service.namespace == batch.namespace));
+            assert!(
+                batch
+                    .signals
+                    .iter()
+                    .all(|s| s.resource().service.namespace == batch.namespace)
+            );
         }
     }
 }

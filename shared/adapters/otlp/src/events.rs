@@ -1,4 +1,6 @@
-//! Normalizes Kubernetes events from the Collector. The k8sobjects receiver sends the whole object as the body, and the k8s_events receiver sends its fields as attributes. This module converts the first form to the second.
+//! Normalizes Kubernetes events from the Collector. The k8sobjects receiver sends the whole object
+//! as the body, and the k8s_events receiver sends its fields as attributes. This module converts
+//! the first form to the second.
 
 use super::attributes::{insert_text, sanitize, text_of};
 use super::logs::BODY_BYTES_MAX;
@@ -19,16 +21,24 @@ pub(super) struct KubernetesEvent {
 }
 
 /// Parses an event object and copies its fields to `attributes`. Returns `None` for any other body.
-pub(super) fn extract(body: Option<&AnyValue>, attributes: &mut BTreeMap<String, String>) -> Option<KubernetesEvent> {
+pub(super) fn extract(
+    body: Option<&AnyValue>,
+    attributes: &mut BTreeMap<String, String>,
+) -> Option<KubernetesEvent> {
     let body = fields(body)?;
     // A watch wraps the object in a change notification; a list does not.
-    let object = field(body, &["object"]).and_then(|object| fields(Some(object))).unwrap_or(body);
+    let object = field(body, &["object"])
+        .and_then(|object| fields(Some(object)))
+        .unwrap_or(body);
     let about = fields(field(object, &["regarding", "involvedObject"]))?;
     let text = |of: &[KeyValue], names: &[&str]| text_of(field(of, names), BODY_BYTES_MAX);
     let reason = text(object, &["reason"]);
     for (name, value) in [
         ("k8s.event.reason", reason),
-        ("k8s.event.count", text(object, &["deprecatedCount", "count"])),
+        (
+            "k8s.event.count",
+            text(object, &["deprecatedCount", "count"]),
+        ),
         ("k8s.object.kind", text(about, &["kind"])),
         ("k8s.object.name", text(about, &["name"])),
         ("k8s.object.uid", text(about, &["uid"])),
@@ -40,12 +50,19 @@ pub(super) fn extract(body: Option<&AnyValue>, attributes: &mut BTreeMap<String,
     }
     let kind = text(object, &["type"]);
     let times = ["deprecatedLastTimestamp", "lastTimestamp", "eventTime"];
-    // A modified event has just occurred. An added one may be old, because a Collector sends all existing events when it starts.
+    // A modified event has just occurred. An added one may be old, because a Collector sends all
+    // existing events when it starts.
     let is_modified = text(body, &["type"]) == "MODIFIED";
     Some(KubernetesEvent {
         note: sanitize(&text(object, &["note", "message"]), BODY_BYTES_MAX),
-        severity: SEVERITIES.iter().find(|(name, _)| *name == kind).map_or(0, |(_, severity)| *severity),
-        at: times.iter().filter(|_| !is_modified).find_map(|time| Timestamp::parse(&text(object, &[time]))),
+        severity: SEVERITIES
+            .iter()
+            .find(|(name, _)| *name == kind)
+            .map_or(0, |(_, severity)| *severity),
+        at: times
+            .iter()
+            .filter(|_| !is_modified)
+            .find_map(|time| Timestamp::parse(&text(object, &[time]))),
     })
 }
 
@@ -57,5 +74,11 @@ fn fields(value: Option<&AnyValue>) -> Option<&[KeyValue]> {
 }
 
 fn field<'a>(of: &'a [KeyValue], names: &[&str]) -> Option<&'a AnyValue> {
-    names.iter().find_map(|name| of.iter().find(|pair| pair.key == *name)?.value.as_ref().filter(|value| value.value.is_some()))
+    names.iter().find_map(|name| {
+        of.iter()
+            .find(|pair| pair.key == *name)?
+            .value
+            .as_ref()
+            .filter(|value| value.value.is_some())
+    })
 }

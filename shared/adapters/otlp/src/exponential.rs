@@ -9,21 +9,47 @@ const SCALES: std::ops::RangeInclusive<i32> = -10..=20;
 
 /// Returns explicit bounds and counts, or the reason why the histogram is invalid.
 ///
-/// Adjacent buckets are merged until few enough remain. This is exact, because two buckets of one scale form one bucket of the next lower scale. Negative observations go into the lowest bucket, whose upper bound is the zero threshold.
-pub(super) fn explicit(point: &ExponentialHistogramDataPoint) -> Result<(Vec<f64>, Vec<u64>), &'static str> {
+/// Adjacent buckets are merged until few enough remain. This is exact, because two buckets of one
+/// scale form one bucket of the next lower scale. Negative observations go into the lowest bucket,
+/// whose upper bound is the zero threshold.
+pub(super) fn explicit(
+    point: &ExponentialHistogramDataPoint,
+) -> Result<(Vec<f64>, Vec<u64>), &'static str> {
     if !SCALES.contains(&point.scale) {
         return Err("inconsistent_histogram");
     }
-    let zero_threshold = if point.zero_threshold.is_finite() && point.zero_threshold > 0.0 { point.zero_threshold } else { 0.0 };
-    let below = point.negative.as_ref().map_or(Some(0), |buckets| total(&buckets.bucket_counts)).ok_or("inconsistent_histogram")?;
-    let lowest = point.zero_count.checked_add(below).ok_or("inconsistent_histogram")?;
+    let zero_threshold = if point.zero_threshold.is_finite() && point.zero_threshold > 0.0 {
+        point.zero_threshold
+    } else {
+        0.0
+    };
+    let below = point
+        .negative
+        .as_ref()
+        .map_or(Some(0), |buckets| total(&buckets.bucket_counts))
+        .ok_or("inconsistent_histogram")?;
+    let lowest = point
+        .zero_count
+        .checked_add(below)
+        .ok_or("inconsistent_histogram")?;
     let (mut scale, mut offset, mut counts) = (point.scale, 0_i32, Vec::new());
     if let Some(positive) = &point.positive {
         // Skips leading and trailing empty buckets.
-        let from = positive.bucket_counts.iter().position(|count| *count > 0).unwrap_or(positive.bucket_counts.len());
-        let to = positive.bucket_counts.iter().rposition(|count| *count > 0).map_or(from, |last| last + 1);
+        let from = positive
+            .bucket_counts
+            .iter()
+            .position(|count| *count > 0)
+            .unwrap_or(positive.bucket_counts.len());
+        let to = positive
+            .bucket_counts
+            .iter()
+            .rposition(|count| *count > 0)
+            .map_or(from, |last| last + 1);
         let skipped = i32::try_from(from).map_err(|_| "inconsistent_histogram")?;
-        offset = positive.offset.checked_add(skipped).ok_or("inconsistent_histogram")?;
+        offset = positive
+            .offset
+            .checked_add(skipped)
+            .ok_or("inconsistent_histogram")?;
         counts = positive.bucket_counts[from..to].to_vec();
     }
     while counts.len() > BUCKETS_MAX {
@@ -49,11 +75,17 @@ pub(super) fn explicit(point: &ExponentialHistogramDataPoint) -> Result<(Vec<f64
     }
     out.push(0);
     let same = total(&out).is_some_and(|sum| sum == point.count);
-    if same { Ok((bounds, out)) } else { Err("inconsistent_histogram") }
+    if same {
+        Ok((bounds, out))
+    } else {
+        Err("inconsistent_histogram")
+    }
 }
 
 pub(super) fn total(counts: &[u64]) -> Option<u64> {
-    counts.iter().try_fold(0_u64, |sum, count| sum.checked_add(*count))
+    counts
+        .iter()
+        .try_fold(0_u64, |sum, count| sum.checked_add(*count))
 }
 
 fn merged(offset: i32, counts: &[u64]) -> Option<(i32, Vec<u64>)> {
@@ -75,13 +107,21 @@ mod tests {
     use super::*;
     use opentelemetry_proto::tonic::metrics::v1::exponential_histogram_data_point::Buckets;
 
-    fn point(scale: i32, offset: i32, counts: Vec<u64>, zero: u64) -> ExponentialHistogramDataPoint {
+    fn point(
+        scale: i32,
+        offset: i32,
+        counts: Vec<u64>,
+        zero: u64,
+    ) -> ExponentialHistogramDataPoint {
         let count = counts.iter().sum::<u64>() + zero;
         ExponentialHistogramDataPoint {
             scale,
             zero_count: zero,
             count,
-            positive: Some(Buckets { offset, bucket_counts: counts }),
+            positive: Some(Buckets {
+                offset,
+                bucket_counts: counts,
+            }),
             ..Default::default()
         }
     }
@@ -106,7 +146,10 @@ mod tests {
         let mut cumulative = 0;
         for (bound, count) in bounds.iter().zip(&counts) {
             cumulative += count;
-            let below: u64 = (1..=160_u64).filter(|n| base.powi(-321 + *n as i32) <= bound * 1.000_001).sum::<u64>() + 7;
+            let below: u64 = (1..=160_u64)
+                .filter(|n| base.powi(-321 + *n as i32) <= bound * 1.000_001)
+                .sum::<u64>()
+                + 7;
             if *bound > base.powi(-321) {
                 assert_eq!(cumulative, below, "at {bound}");
             }
@@ -118,7 +161,10 @@ mod tests {
         let mut wrong = point(0, 0, vec![1], 0);
         wrong.count = 5;
         assert!(explicit(&wrong).is_err());
-        assert!(explicit(&point(0, 5_000, vec![1], 0)).is_err(), "a bound beyond the largest number");
+        assert!(
+            explicit(&point(0, 5_000, vec![1], 0)).is_err(),
+            "a bound beyond the largest number"
+        );
         assert!(explicit(&point(0, i32::MAX, vec![0, 1], 0)).is_err());
         assert_eq!(explicit(&point(3, 0, vec![], 0)).unwrap().1, [0, 0]);
     }

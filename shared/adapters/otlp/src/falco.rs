@@ -1,4 +1,5 @@
-//! Parses Falco events in JSON or text. They arrive from Falco's HTTP output, from Falcosidekick, or from a Collector that reads Falco's log file.
+//! Parses Falco events in JSON or text. They arrive from Falco's HTTP output, from Falcosidekick,
+//! or from a Collector that reads Falco's log file.
 
 use super::alertmanager::plain;
 use super::attributes::{insert_text, sanitize, text_of};
@@ -27,7 +28,11 @@ const FIELDS_RENAMED: [(&str, &str); 4] = [
 ];
 
 /// Parses all events in a body. Forwarders send several at once.
-pub fn falco(body: &[u8], cluster: &ClusterName, received_at: Timestamp) -> Result<Vec<SignalBatch>, String> {
+pub fn falco(
+    body: &[u8],
+    cluster: &ClusterName,
+    received_at: Timestamp,
+) -> Result<Vec<SignalBatch>, String> {
     let body = body_text(body)?;
     let mut batches = Batches::new(cluster);
     for event in events(&body, cluster, received_at)? {
@@ -36,7 +41,11 @@ pub fn falco(body: &[u8], cluster: &ClusterName, received_at: Timestamp) -> Resu
     Ok(batches.finish().0)
 }
 
-fn events(body: &str, cluster: &ClusterName, received_at: Timestamp) -> Result<Vec<SecurityEvent>, String> {
+fn events(
+    body: &str,
+    cluster: &ClusterName,
+    received_at: Timestamp,
+) -> Result<Vec<SecurityEvent>, String> {
     let body = body.trim();
     if body.is_empty() {
         return Err("the body is empty".to_owned());
@@ -45,7 +54,8 @@ fn events(body: &str, cluster: &ClusterName, received_at: Timestamp) -> Result<V
         let lines = body.lines().map(str::trim).filter(|line| !line.is_empty());
         return lines
             .map(|line| {
-                let read = FalcoLine::read(line).ok_or("expected a Falco event in JSON or in the form `TIME: PRIORITY TEXT`")?;
+                let read = FalcoLine::read(line)
+                    .ok_or("expected a Falco event in JSON or in the form `TIME: PRIORITY TEXT`")?;
                 Ok(from_line(&read, cluster, received_at))
             })
             .collect();
@@ -60,7 +70,11 @@ fn events(body: &str, cluster: &ClusterName, received_at: Timestamp) -> Result<V
         .collect()
 }
 
-fn from_json(event: &Map<String, Value>, cluster: &ClusterName, received_at: Timestamp) -> Result<SecurityEvent, String> {
+fn from_json(
+    event: &Map<String, Value>,
+    cluster: &ClusterName,
+    received_at: Timestamp,
+) -> Result<SecurityEvent, String> {
     let text = |name: &str| event.get(name).map(plain).unwrap_or_default();
     let rule = text("rule");
     if rule.is_empty() {
@@ -68,7 +82,12 @@ fn from_json(event: &Map<String, Value>, cluster: &ClusterName, received_at: Tim
     }
     let at = match text("time").as_str() {
         "" => received_at,
-        time => Timestamp::parse(time).ok_or_else(|| format!("`time` is `{}`, which is not a valid timestamp", sanitize(time, 64)))?,
+        time => Timestamp::parse(time).ok_or_else(|| {
+            format!(
+                "`time` is `{}`, which is not a valid timestamp",
+                sanitize(time, 64)
+            )
+        })?,
     };
     let mut fields = BTreeMap::new();
     let tags = match event.get("tags") {
@@ -80,11 +99,27 @@ fn from_json(event: &Map<String, Value>, cluster: &ClusterName, received_at: Tim
             insert_text(&mut fields, name, &value);
         }
     }
-    for (name, value) in event.get("output_fields").and_then(Value::as_object).into_iter().flatten() {
+    for (name, value) in event
+        .get("output_fields")
+        .and_then(Value::as_object)
+        .into_iter()
+        .flatten()
+    {
         insert_text(&mut fields, name, &plain(value));
     }
-    let output = [text("output"), text("message")].into_iter().find(|text| !text.is_empty()).unwrap_or_default();
-    Ok(build_event(&rule, &text("priority"), &output, at, fields, &text("hostname"), cluster))
+    let output = [text("output"), text("message")]
+        .into_iter()
+        .find(|text| !text.is_empty())
+        .unwrap_or_default();
+    Ok(build_event(
+        &rule,
+        &text("priority"),
+        &output,
+        at,
+        fields,
+        &text("hostname"),
+        cluster,
+    ))
 }
 
 fn from_line(line: &FalcoLine<'_>, cluster: &ClusterName, received_at: Timestamp) -> SecurityEvent {
@@ -92,7 +127,15 @@ fn from_line(line: &FalcoLine<'_>, cluster: &ClusterName, received_at: Timestamp
     for (name, value) in line.fields() {
         insert_text(&mut fields, name, value);
     }
-    build_event(line.rule(), line.priority, line.text, line.at.unwrap_or(received_at), fields, "", cluster)
+    build_event(
+        line.rule(),
+        line.priority,
+        line.text,
+        line.at.unwrap_or(received_at),
+        fields,
+        "",
+        cluster,
+    )
 }
 
 fn build_event(
@@ -121,20 +164,37 @@ fn build_event(
     }
 }
 
-/// Extracts a Falco event from a log record, whether the Collector sent the raw line or parsed it. Returns `None` for any other record.
-pub(super) fn event_of_log(log: &OtlpLog, cluster: &ClusterName, at: Timestamp) -> Option<SecurityEvent> {
-    let is_event = |names: &dyn Fn(&str) -> bool| names("rule") && names("priority") && (names("output") || names("output_fields"));
+/// Extracts a Falco event from a log record, whether the Collector sent the raw line or parsed it.
+/// Returns `None` for any other record.
+pub(super) fn event_of_log(
+    log: &OtlpLog,
+    cluster: &ClusterName,
+    at: Timestamp,
+) -> Option<SecurityEvent> {
+    let is_event = |names: &dyn Fn(&str) -> bool| {
+        names("rule") && names("priority") && (names("output") || names("output_fields"))
+    };
     let is_json = |line: &str| line.len() <= EVENT_BYTES_MAX && line.trim_start().starts_with('{');
     let json = match log.body.as_ref().and_then(|body| body.value.as_ref()) {
-        Some(OtlpValue::StringValue(line)) if is_json(line) && is_event(&|name| line.contains(&format!("\"{name}\""))) => line.clone(),
-        Some(OtlpValue::StringValue(line)) if FalcoLine::read(line).is_some_and(|line| line.has_nanoseconds) => {
+        Some(OtlpValue::StringValue(line))
+            if is_json(line) && is_event(&|name| line.contains(&format!("\"{name}\""))) =>
+        {
+            line.clone()
+        }
+        Some(OtlpValue::StringValue(line))
+            if FalcoLine::read(line).is_some_and(|line| line.has_nanoseconds) =>
+        {
             return FalcoLine::read(line).map(|line| from_line(&line, cluster, at));
         }
-        Some(OtlpValue::KvlistValue(map)) if is_event(&|name| map.values.iter().any(|pair| pair.key == name)) => {
+        Some(OtlpValue::KvlistValue(map))
+            if is_event(&|name| map.values.iter().any(|pair| pair.key == name)) =>
+        {
             text_of(log.body.as_ref(), EVENT_BYTES_MAX)
         }
         _ if is_event(&|name| log.attributes.iter().any(|pair| pair.key == name)) => {
-            let map = OtlpValue::KvlistValue(KeyValueList { values: log.attributes.clone() });
+            let map = OtlpValue::KvlistValue(KeyValueList {
+                values: log.attributes.clone(),
+            });
             text_of(Some(&AnyValue { value: Some(map) }), EVENT_BYTES_MAX)
         }
         _ => return None,

@@ -1,8 +1,19 @@
-//! Parses Falco's text format, `TIME: PRIORITY TEXT`. The text ends with details of the process as `name=value` pairs.
+//! Parses Falco's text format, `TIME: PRIORITY TEXT`. The text ends with details of the process as
+//! `name=value` pairs.
 
 use picket_core::time::Timestamp;
 
-const PRIORITIES: [&str; 9] = ["Emergency", "Alert", "Critical", "Error", "Warning", "Notice", "Informational", "Info", "Debug"];
+const PRIORITIES: [&str; 9] = [
+    "Emergency",
+    "Alert",
+    "Critical",
+    "Error",
+    "Warning",
+    "Notice",
+    "Informational",
+    "Info",
+    "Debug",
+];
 
 /// Maps the names in rule outputs to Falco's field names.
 const NAMES: [(&str, &str); 13] = [
@@ -25,7 +36,8 @@ const NAMES: [(&str, &str); 13] = [
 pub(super) struct FalcoLine<'a> {
     /// `None` if the line has no date.
     pub(super) at: Option<Timestamp>,
-    /// Whether the time has nine fractional digits, which distinguishes Falco from most other programs.
+    /// Whether the time has nine fractional digits, which distinguishes Falco from most other
+    /// programs.
     pub(super) has_nanoseconds: bool,
     pub(super) priority: &'a str,
     pub(super) text: &'a str,
@@ -36,27 +48,43 @@ impl<'a> FalcoLine<'a> {
         let (time, rest) = line.trim().split_once(": ")?;
         let (priority, text) = rest.trim_start().split_once(' ')?;
         let clock = time.rsplit('T').next()?;
-        let is_time = clock.len() >= 8 && clock.starts_with(|c: char| c.is_ascii_digit()) && clock.as_bytes().get(2) == Some(&b':');
+        let is_time = clock.len() >= 8
+            && clock.starts_with(|c: char| c.is_ascii_digit())
+            && clock.as_bytes().get(2) == Some(&b':');
         let fraction = clock.split('.').nth(1).unwrap_or_default();
         let nanoseconds = fraction.bytes().take_while(u8::is_ascii_digit).count() == 9;
         // Falco writes the zone as `+0000`.
         let at = Timestamp::parse(time).or_else(|| Timestamp::parse(time.strip_suffix("+0000")?));
-        (is_time && PRIORITIES.contains(&priority)).then_some(Self { at, has_nanoseconds: nanoseconds, priority, text: text.trim() })
+        (is_time && PRIORITIES.contains(&priority)).then_some(Self {
+            at,
+            has_nanoseconds: nanoseconds,
+            priority,
+            text: text.trim(),
+        })
     }
 
     /// Returns the text before the details. It replaces the rule name, which the text format omits.
     pub(super) fn rule(&self) -> &'a str {
-        let end = [self.text.find(" ("), self.text.find(" | ")].into_iter().flatten().min().unwrap_or(self.text.len());
+        let end = [self.text.find(" ("), self.text.find(" | ")]
+            .into_iter()
+            .flatten()
+            .min()
+            .unwrap_or(self.text.len());
         self.text[..end].trim_end_matches('.')
     }
 
     /// Returns the details with the field names of Falco's JSON format.
     pub(super) fn fields(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        let pairs = self.text.split([' ', '(', ')', ',']).filter_map(|word| word.split_once('='));
-        pairs.filter(|(name, value)| !name.is_empty() && !value.is_empty()).map(|(name, value)| {
-            let known = NAMES.iter().find(|(written, _)| *written == name);
-            (known.map_or(name, |(_, field)| field), value)
-        })
+        let pairs = self
+            .text
+            .split([' ', '(', ')', ','])
+            .filter_map(|word| word.split_once('='));
+        pairs
+            .filter(|(name, value)| !name.is_empty() && !value.is_empty())
+            .map(|(name, value)| {
+                let known = NAMES.iter().find(|(written, _)| *written == name);
+                (known.map_or(name, |(_, field)| field), value)
+            })
     }
 }
 
@@ -66,22 +94,54 @@ mod tests {
 
     #[test]
     fn a_line_of_each_time_format_is_read() {
-        let old = FalcoLine::read("13:53:31.726060287: Warning Sensitive file opened for reading by non-trusted program (user=root container=a1b2 k8s.ns=shop k8s.pod=cart-0)").unwrap();
-        assert_eq!((old.at, old.has_nanoseconds, old.priority), (None, true, "Warning"));
-        assert_eq!(old.rule(), "Sensitive file opened for reading by non-trusted program");
-        let fields: Vec<_> = old.fields().collect();
-        assert_eq!(fields, [("user.name", "root"), ("container.id", "a1b2"), ("k8s.ns.name", "shop"), ("k8s.pod.name", "cart-0")]);
-        let new = FalcoLine::read(
-            "2024-02-29T12:00:00.123456789+0000: Notice A shell was spawned in a container | evt_type=execve k8s_ns_name=shop",
+        let old = FalcoLine::read(
+            "13:53:31.726060287: Warning Sensitive file opened for reading by non-trusted program \
+             (user=root container=a1b2 k8s.ns=shop k8s.pod=cart-0)",
         )
         .unwrap();
-        assert_eq!((new.at, new.rule()), (Some(Timestamp(1_709_208_000_123)), "A shell was spawned in a container"));
+        assert_eq!(
+            (old.at, old.has_nanoseconds, old.priority),
+            (None, true, "Warning")
+        );
+        assert_eq!(
+            old.rule(),
+            "Sensitive file opened for reading by non-trusted program"
+        );
+        let fields: Vec<_> = old.fields().collect();
+        assert_eq!(
+            fields,
+            [
+                ("user.name", "root"),
+                ("container.id", "a1b2"),
+                ("k8s.ns.name", "shop"),
+                ("k8s.pod.name", "cart-0")
+            ]
+        );
+        let new = FalcoLine::read(
+            "2024-02-29T12:00:00.123456789+0000: Notice A shell was spawned in a container | \
+             evt_type=execve k8s_ns_name=shop",
+        )
+        .unwrap();
+        assert_eq!(
+            (new.at, new.rule()),
+            (
+                Some(Timestamp(1_709_208_000_123)),
+                "A shell was spawned in a container"
+            )
+        );
         assert_eq!(new.fields().last(), Some(("k8s.ns.name", "shop")));
     }
 
     #[test]
     fn other_lines_are_not_read() {
-        for line in ["", "hello", "12:00:00: hello world", "warning: Warning is a word", "GET /: Error 500", "12:00:00 Warning no colon"] {
+        for line in [
+            "",
+            "hello",
+            "12:00:00: hello world",
+            "warning: Warning is a word",
+            "GET /: Error 500",
+            "12:00:00 Warning no colon",
+        ] {
             assert!(FalcoLine::read(line).is_none(), "{line}");
         }
     }

@@ -25,7 +25,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct TokenGrant {
     /// The cluster that the telemetry comes from.
     pub cluster: ClusterName,
-    /// True if the sender replays recorded telemetry. Such telemetry goes to `replay.>` and forces Observe.
+    /// True if the sender replays recorded telemetry. Such telemetry goes to `replay.>` and forces
+    /// Observe.
     pub replay: bool,
 }
 
@@ -56,15 +57,30 @@ impl GatewayConfig {
     pub fn local(tokens: BTreeMap<String, TokenGrant>, clock: RunClock) -> Self {
         let listen = SocketAddr::from(([127, 0, 0, 1], 0));
         let (token_files, body_max_bytes) = (Vec::new(), 4 << 20);
-        Self { grpc_listen: listen, http_listen: listen, tokens, token_files, body_max_bytes, requests_max: 64, tls: None, clock }
+        Self {
+            grpc_listen: listen,
+            http_listen: listen,
+            tokens,
+            token_files,
+            body_max_bytes,
+            requests_max: 64,
+            tls: None,
+            clock,
+        }
     }
 }
 
 /// The reason why the gateway cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum GatewayError {
-    #[error("the gateway cannot listen on {address}: {error}; is another gateway or collector running there?")]
-    Listen { address: SocketAddr, error: std::io::Error },
+    #[error(
+        "the gateway cannot listen on {address}: {error}; is another gateway or collector running \
+         there?"
+    )]
+    Listen {
+        address: SocketAddr,
+        error: std::io::Error,
+    },
     /// The TLS configuration is invalid.
     #[error("the gateway cannot set up TLS: {0}")]
     Tls(#[from] rustls::Error),
@@ -101,11 +117,15 @@ impl GatewayHandle {
         self.servers.iter().all(|server| !server.is_finished())
     }
 
-    /// Stops accepting requests, and waits for running requests to finish. Aborts them after a timeout.
+    /// Stops accepting requests, and waits for running requests to finish. Aborts them after a
+    /// timeout.
     pub async fn shutdown(mut self) {
         self.stop.send_replace(true);
         for mut server in self.servers.drain(..) {
-            if tokio::time::timeout(DRAIN_TIMEOUT, &mut server).await.is_err() {
+            if tokio::time::timeout(DRAIN_TIMEOUT, &mut server)
+                .await
+                .is_err()
+            {
                 server.abort();
             }
         }
@@ -115,8 +135,12 @@ impl GatewayHandle {
 /// Starts the servers.
 ///
 /// # Errors
-/// Returns an error if the gateway cannot listen on an address, or if the TLS configuration is invalid.
-pub async fn serve<I: TelemetryIngestor + 'static>(config: GatewayConfig, ingestor: Arc<I>) -> Result<GatewayHandle, GatewayError> {
+/// Returns an error if the gateway cannot listen on an address, or if the TLS configuration is
+/// invalid.
+pub async fn serve<I: TelemetryIngestor + 'static>(
+    config: GatewayConfig,
+    ingestor: Arc<I>,
+) -> Result<GatewayHandle, GatewayError> {
     let intake = Arc::new(Intake::new(&config, ingestor));
     let rejections = Arc::clone(&intake.rejections);
     let (stop, _) = watch::channel(false);
@@ -124,13 +148,25 @@ pub async fn serve<I: TelemetryIngestor + 'static>(config: GatewayConfig, ingest
     let (http_listener, http_addr) = listen(config.http_listen).await?;
     let (grpc, http) = (grpc::router(Arc::clone(&intake)), http::router(intake));
     let servers = match &config.tls {
-        None => vec![start(grpc_listener, grpc, stop.subscribe()), start(http_listener, http, stop.subscribe())],
+        None => vec![
+            start(grpc_listener, grpc, stop.subscribe()),
+            start(http_listener, http, stop.subscribe()),
+        ],
         Some(certificate) => {
             let tls = |listener| TlsListener::new(listener, Arc::clone(certificate));
-            vec![start(tls(grpc_listener)?, grpc, stop.subscribe()), start(tls(http_listener)?, http, stop.subscribe())]
+            vec![
+                start(tls(grpc_listener)?, grpc, stop.subscribe()),
+                start(tls(http_listener)?, http, stop.subscribe()),
+            ]
         }
     };
-    Ok(GatewayHandle { grpc_addr, http_addr, rejections, stop, servers })
+    Ok(GatewayHandle {
+        grpc_addr,
+        http_addr,
+        rejections,
+        stop,
+        servers,
+    })
 }
 
 async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr), GatewayError> {
@@ -140,13 +176,19 @@ async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Gatewa
     Ok((listener, bound))
 }
 
-fn start<L>(listener: L, router: axum::Router, mut stop: watch::Receiver<bool>) -> JoinHandle<std::io::Result<()>>
+fn start<L>(
+    listener: L,
+    router: axum::Router,
+    mut stop: watch::Receiver<bool>,
+) -> JoinHandle<std::io::Result<()>>
 where
     L: Listener<Addr = SocketAddr>,
 {
     tokio::spawn(async move {
         // An error means that the handle was dropped, which also stops the server.
         let stopped = async move { drop(stop.wait_for(|stop| *stop).await) };
-        axum::serve(listener, router).with_graceful_shutdown(stopped).await
+        axum::serve(listener, router)
+            .with_graceful_shutdown(stopped)
+            .await
     })
 }

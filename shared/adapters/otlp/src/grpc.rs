@@ -11,12 +11,24 @@ use axum::http::{HeaderName, HeaderValue};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use bytes::{Buf as _, BufMut as _, BytesMut};
-use opentelemetry_proto::tonic::collector::logs::v1::logs_service_server::{LogsService, LogsServiceServer};
-use opentelemetry_proto::tonic::collector::logs::v1::{ExportLogsServiceRequest, ExportLogsServiceResponse};
-use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_server::{MetricsService, MetricsServiceServer};
-use opentelemetry_proto::tonic::collector::metrics::v1::{ExportMetricsServiceRequest, ExportMetricsServiceResponse};
-use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{TraceService, TraceServiceServer};
-use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
+use opentelemetry_proto::tonic::collector::logs::v1::logs_service_server::{
+    LogsService, LogsServiceServer,
+};
+use opentelemetry_proto::tonic::collector::logs::v1::{
+    ExportLogsServiceRequest, ExportLogsServiceResponse,
+};
+use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_server::{
+    MetricsService, MetricsServiceServer,
+};
+use opentelemetry_proto::tonic::collector::metrics::v1::{
+    ExportMetricsServiceRequest, ExportMetricsServiceResponse,
+};
+use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
+    TraceService, TraceServiceServer,
+};
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTraceServiceRequest, ExportTraceServiceResponse,
+};
 use picket_core::ports::TelemetryIngestor;
 use prost::Message;
 use std::sync::Arc;
@@ -35,9 +47,15 @@ const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 pub(super) fn router<I: TelemetryIngestor + 'static>(intake: Arc<Intake<I>>) -> axum::Router {
     let service = Arc::new(Service(Arc::clone(&intake)));
     let max = intake.body_max_bytes;
-    let metrics = MetricsServiceServer::from_arc(Arc::clone(&service)).send_compressed(Gzip).max_decoding_message_size(max);
-    let traces = TraceServiceServer::from_arc(Arc::clone(&service)).send_compressed(Gzip).max_decoding_message_size(max);
-    let logs = LogsServiceServer::from_arc(service).send_compressed(Gzip).max_decoding_message_size(max);
+    let metrics = MetricsServiceServer::from_arc(Arc::clone(&service))
+        .send_compressed(Gzip)
+        .max_decoding_message_size(max);
+    let traces = TraceServiceServer::from_arc(Arc::clone(&service))
+        .send_compressed(Gzip)
+        .max_decoding_message_size(max);
+    let logs = LogsServiceServer::from_arc(service)
+        .send_compressed(Gzip)
+        .max_decoding_message_size(max);
     tonic::service::Routes::new(metrics)
         .add_service(traces)
         .add_service(logs)
@@ -45,9 +63,14 @@ pub(super) fn router<I: TelemetryIngestor + 'static>(intake: Arc<Intake<I>>) -> 
         .layer(from_fn_with_state(intake, guard::<I>))
 }
 
-/// Checks the token before it reads the body, and forwards the message uncompressed. The gRPC codec does not support zstd. It also answers
-/// a message that is too large with a code after which exporters repeat the message indefinitely.
-async fn guard<I: TelemetryIngestor + 'static>(State(intake): State<Arc<Intake<I>>>, request: Request, next: Next) -> Response {
+/// Checks the token before it reads the body, and forwards the message uncompressed. The gRPC codec
+/// does not support zstd. It also answers a message that is too large with a code after which
+/// exporters repeat the message indefinitely.
+async fn guard<I: TelemetryIngestor + 'static>(
+    State(intake): State<Arc<Intake<I>>>,
+    request: Request,
+    next: Next,
+) -> Response {
     let admitted = async {
         let (grant, slot) = intake.admit(request.headers())?;
         let mut request = decompress_request(request, intake.body_max_bytes).await?;
@@ -65,10 +88,17 @@ async fn guard<I: TelemetryIngestor + 'static>(State(intake): State<Arc<Intake<I
         intake.rejections.count(Reason::TooSlow, 1);
         return Status::deadline_exceeded("the request took too long").into_http();
     };
-    // The codec reports malformed messages as internal errors. The services never return this code themselves.
-    if response.headers().get(GRPC_STATUS).is_some_and(|code| Code::from_bytes(code.as_bytes()) == Code::Internal) {
+    // The codec reports malformed messages as internal errors. The services never return this code
+    // themselves.
+    if response
+        .headers()
+        .get(GRPC_STATUS)
+        .is_some_and(|code| Code::from_bytes(code.as_bytes()) == Code::Internal)
+    {
         intake.rejections.count(Reason::Malformed, 1);
-        response.headers_mut().insert(GRPC_STATUS, HeaderValue::from(Code::InvalidArgument as i32));
+        response
+            .headers_mut()
+            .insert(GRPC_STATUS, HeaderValue::from(Code::InvalidArgument as i32));
     }
     response
 }
@@ -79,7 +109,10 @@ async fn decompress_request(request: Request, bytes_max: usize) -> Result<Reques
     let body_encoding = BodyEncoding::of(&parts.headers, &GRPC_ENCODING)?;
     let mut frame = read_body(body, bytes_max.saturating_add(FRAME_HEAD_BYTES)).await?;
     let malformed = |why: &str| Refusal::new(Reason::Malformed, why);
-    let head = frame.first_chunk::<FRAME_HEAD_BYTES>().copied().ok_or_else(|| malformed("the request contains no message"))?;
+    let head = frame
+        .first_chunk::<FRAME_HEAD_BYTES>()
+        .copied()
+        .ok_or_else(|| malformed("the request contains no message"))?;
     let [flag, length @ ..] = head;
     frame.advance(FRAME_HEAD_BYTES);
     if u32::from_be_bytes(length) as usize != frame.len() {
@@ -88,9 +121,12 @@ async fn decompress_request(request: Request, bytes_max: usize) -> Result<Reques
     let message = match flag {
         0 => BodyEncoding::Plain.decompress(frame, bytes_max),
         1 if body_encoding != BodyEncoding::Plain => body_encoding.decompress(frame, bytes_max),
-        _ => Err(malformed("the message is compressed, but grpc-encoding names no compression")),
+        _ => Err(malformed(
+            "the message is compressed, but grpc-encoding names no compression",
+        )),
     }?;
-    let length = u32::try_from(message.len()).map_err(|_| malformed("the message is too long for gRPC"))?;
+    let length =
+        u32::try_from(message.len()).map_err(|_| malformed("the message is too long for gRPC"))?;
     let mut plain = BytesMut::with_capacity(FRAME_HEAD_BYTES + message.len());
     plain.put_u8(0);
     plain.put_u32(length);
@@ -104,7 +140,10 @@ async fn decompress_request(request: Request, bytes_max: usize) -> Result<Reques
 struct Service<I>(Arc<Intake<I>>);
 
 impl<I: TelemetryIngestor> Service<I> {
-    async fn export<R: Export>(&self, request: tonic::Request<R>) -> Result<tonic::Response<R::Response>, Status> {
+    async fn export<R: Export>(
+        &self,
+        request: tonic::Request<R>,
+    ) -> Result<tonic::Response<R::Response>, Status> {
         let Some(grant) = request.extensions().get::<TokenGrant>().cloned() else {
             return Err(Status::unauthenticated("the request was not admitted"));
         };
@@ -148,8 +187,8 @@ impl<I: TelemetryIngestor + 'static> LogsService for Service<I> {
     }
 }
 
-/// Converts a refusal to a gRPC status. According to OTLP, `UNAVAILABLE` is the only one of these codes after which exporters retry. They
-/// wait for the delay in `RetryInfo`.
+/// Converts a refusal to a gRPC status. According to OTLP, `UNAVAILABLE` is the only one of these
+/// codes after which exporters retry. They wait for the delay in `RetryInfo`.
 fn status_of(refusal: &Refusal) -> Status {
     let code = match refusal.reason {
         Reason::Unauthenticated => Code::Unauthenticated,
@@ -161,9 +200,14 @@ fn status_of(refusal: &Refusal) -> Status {
     };
     let mut metadata = MetadataMap::new();
     if refusal.reason == Reason::UnsupportedEncoding {
-        metadata.insert("grpc-accept-encoding", MetadataValue::from_static(BodyEncoding::ACCEPTED));
+        metadata.insert(
+            "grpc-accept-encoding",
+            MetadataValue::from_static(BodyEncoding::ACCEPTED),
+        );
     }
-    let Some(retry_after_ms) = refusal.retry_after_ms else { return Status::with_metadata(code, &refusal.message, metadata) };
+    let Some(retry_after_ms) = refusal.retry_after_ms else {
+        return Status::with_metadata(code, &refusal.message, metadata);
+    };
     let details = retry_details(code, &refusal.message, retry_after_ms);
     if let Ok(seconds) = retry_after_ms.div_ceil(1_000).to_string().parse() {
         metadata.insert("retry-after", seconds);
@@ -173,10 +217,23 @@ fn status_of(refusal: &Refusal) -> Status {
 
 /// Encodes a `google.rpc.Status` that contains a `google.rpc.RetryInfo`.
 fn retry_details(code: Code, message: &str, retry_after_ms: u64) -> Vec<u8> {
-    let delay = RetryDelay { seconds: (retry_after_ms / 1_000) as i64, nanos: (retry_after_ms % 1_000) as i32 * 1_000_000 };
-    let retry_info = RetryInfo { retry_delay: Some(delay) };
-    let any = Any { type_url: "type.googleapis.com/google.rpc.RetryInfo".to_owned(), value: retry_info.encode_to_vec() };
-    RpcStatus { code: code as i32, message: message.to_owned(), details: vec![any] }.encode_to_vec()
+    let delay = RetryDelay {
+        seconds: (retry_after_ms / 1_000) as i64,
+        nanos: (retry_after_ms % 1_000) as i32 * 1_000_000,
+    };
+    let retry_info = RetryInfo {
+        retry_delay: Some(delay),
+    };
+    let any = Any {
+        type_url: "type.googleapis.com/google.rpc.RetryInfo".to_owned(),
+        value: retry_info.encode_to_vec(),
+    };
+    RpcStatus {
+        code: code as i32,
+        message: message.to_owned(),
+        details: vec![any],
+    }
+    .encode_to_vec()
 }
 
 /// `google.rpc.Status`, which is also the body of an OTLP/HTTP error.

@@ -31,13 +31,19 @@ const JSON: &str = "application/json";
 
 pub(super) fn router<I: TelemetryIngestor + 'static>(intake: Arc<Intake<I>>) -> Router {
     Router::new()
-        .route("/v1/metrics", post(export::<ExportMetricsServiceRequest, I>))
+        .route(
+            "/v1/metrics",
+            post(export::<ExportMetricsServiceRequest, I>),
+        )
         .route("/v1/traces", post(export::<ExportTraceServiceRequest, I>))
         .route("/v1/logs", post(export::<ExportLogsServiceRequest, I>))
         .route("/falco", post(falco_webhook::<I>))
         .route("/alertmanager", post(alerts_webhook::<I>))
         // Grafana's webhook can use either method.
-        .route("/grafana", post(alerts_webhook::<I>).put(alerts_webhook::<I>))
+        .route(
+            "/grafana",
+            post(alerts_webhook::<I>).put(alerts_webhook::<I>),
+        )
         .route("/api/v1/write", post(remote_write::write::<I>))
         .route("/healthz", get(async || "ok\n"))
         .with_state(intake)
@@ -73,41 +79,69 @@ impl Encoding {
             // Serialization cannot fail, because the message is plain data with text keys.
             Self::Json => (JSON, serde_json::to_vec(message).unwrap_or_default()),
         };
-        (status, [(CONTENT_TYPE, HeaderValue::from_static(content_type))], body).into_response()
+        (
+            status,
+            [(CONTENT_TYPE, HeaderValue::from_static(content_type))],
+            body,
+        )
+            .into_response()
     }
 }
 
-async fn export<R: Export, I: TelemetryIngestor + 'static>(State(intake): State<Arc<Intake<I>>>, request: Request) -> Response {
+async fn export<R: Export, I: TelemetryIngestor + 'static>(
+    State(intake): State<Arc<Intake<I>>>,
+    request: Request,
+) -> Response {
     let encoding = Encoding::of(request.headers());
     let exported = async {
         let (grant, _slot) = intake.admit(request.headers())?;
-        let encoding = encoding.ok_or_else(|| Refusal::new(Reason::UnsupportedType, format!("send {PROTOBUF} or {JSON}")))?;
+        let encoding = encoding.ok_or_else(|| {
+            Refusal::new(
+                Reason::UnsupportedType,
+                format!("send {PROTOBUF} or {JSON}"),
+            )
+        })?;
         let body = body(request, intake.body_max_bytes).await?;
-        let decoded: R = encoding.decode(&body).map_err(|why| Refusal::new(Reason::Malformed, why))?;
+        let decoded: R = encoding
+            .decode(&body)
+            .map_err(|why| Refusal::new(Reason::Malformed, why))?;
         intake.export(&grant, &decoded).await
     };
     match exported.await {
-        Ok(rejected) => encoding.unwrap_or(Encoding::Protobuf).answer(StatusCode::OK, &R::response(&rejected)),
+        Ok(rejected) => encoding
+            .unwrap_or(Encoding::Protobuf)
+            .answer(StatusCode::OK, &R::response(&rejected)),
         Err(refusal) => refuse(&intake, &refusal, encoding.unwrap_or(Encoding::Protobuf)),
     }
 }
 
-async fn falco_webhook<I: TelemetryIngestor + 'static>(State(intake): State<Arc<Intake<I>>>, request: Request) -> Response {
+async fn falco_webhook<I: TelemetryIngestor + 'static>(
+    State(intake): State<Arc<Intake<I>>>,
+    request: Request,
+) -> Response {
     webhook(&intake, request, falco).await
 }
 
-async fn alerts_webhook<I: TelemetryIngestor + 'static>(State(intake): State<Arc<Intake<I>>>, request: Request) -> Response {
+async fn alerts_webhook<I: TelemetryIngestor + 'static>(
+    State(intake): State<Arc<Intake<I>>>,
+    request: Request,
+) -> Response {
     webhook(&intake, request, alerts).await
 }
 
 type Reader = fn(&[u8], &ClusterName, Timestamp) -> Result<Vec<SignalBatch>, String>;
 
 /// Accepts any content type, because Falco sends JSON with the type `text/plain` or without a type.
-async fn webhook<I: TelemetryIngestor + 'static>(intake: &Intake<I>, request: Request, read: Reader) -> Response {
+async fn webhook<I: TelemetryIngestor + 'static>(
+    intake: &Intake<I>,
+    request: Request,
+    read: Reader,
+) -> Response {
     let taken = async {
         let (grant, _slot): (TokenGrant, _) = intake.admit(request.headers())?;
         let body = body(request, intake.body_max_bytes).await?;
-        let batches = read(&body, &grant.cluster, intake.now()).map_err(|why| Refusal::new(Reason::Malformed, why))?;
+        let batches = read(&body, &grant.cluster, intake.now())
+            .map_err(|why| Refusal::new(Reason::Malformed, why))?;
         intake.publish(&grant, batches).await
     };
     match taken.await {
@@ -133,19 +167,37 @@ async fn body(request: Request, bytes_max: usize) -> Result<Bytes, Refusal> {
 pub(super) const fn status_of(reason: Reason) -> (StatusCode, tonic::Code) {
     match reason {
         Reason::Unauthenticated => (StatusCode::UNAUTHORIZED, tonic::Code::Unauthenticated),
-        Reason::Malformed | Reason::Invalid => (StatusCode::BAD_REQUEST, tonic::Code::InvalidArgument),
+        Reason::Malformed | Reason::Invalid => {
+            (StatusCode::BAD_REQUEST, tonic::Code::InvalidArgument)
+        }
         Reason::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, tonic::Code::InvalidArgument),
-        Reason::UnsupportedType | Reason::UnsupportedEncoding => (StatusCode::UNSUPPORTED_MEDIA_TYPE, tonic::Code::InvalidArgument),
+        Reason::UnsupportedType | Reason::UnsupportedEncoding => (
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            tonic::Code::InvalidArgument,
+        ),
         Reason::Full => (StatusCode::TOO_MANY_REQUESTS, tonic::Code::Unavailable),
         // Exporters drop the data after a 408, so the gateway answers with a 503.
-        Reason::Unavailable | Reason::TooSlow => (StatusCode::SERVICE_UNAVAILABLE, tonic::Code::Unavailable),
-        Reason::Refused => (StatusCode::INTERNAL_SERVER_ERROR, tonic::Code::FailedPrecondition),
+        Reason::Unavailable | Reason::TooSlow => {
+            (StatusCode::SERVICE_UNAVAILABLE, tonic::Code::Unavailable)
+        }
+        Reason::Refused => (
+            StatusCode::INTERNAL_SERVER_ERROR,
+            tonic::Code::FailedPrecondition,
+        ),
     }
 }
 
-fn refuse<I: TelemetryIngestor>(intake: &Intake<I>, refusal: &Refusal, encoding: Encoding) -> Response {
+fn refuse<I: TelemetryIngestor>(
+    intake: &Intake<I>,
+    refusal: &Refusal,
+    encoding: Encoding,
+) -> Response {
     intake.count(refusal);
     let (status, code) = status_of(refusal.reason);
-    let body = RpcStatus { code: code as i32, message: refusal.message.clone(), details: Vec::new() };
+    let body = RpcStatus {
+        code: code as i32,
+        message: refusal.message.clone(),
+        details: Vec::new(),
+    };
     (refusal.retry_after(), encoding.answer(status, &body)).into_response()
 }

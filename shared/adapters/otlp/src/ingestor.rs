@@ -11,13 +11,18 @@ use tokio::time::Instant;
 
 /// How long a request waits for an unavailable bus before the gateway asks the sender to retry.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(8);
-const BACKOFF: Backoff = Backoff { first_ms: 40, max_ms: 1_000 };
+const BACKOFF: Backoff = Backoff {
+    first_ms: 40,
+    max_ms: 1_000,
+};
 /// The retry delay for senders while the buffer is full.
 const RETRY_AFTER_MS: u64 = 1_000;
 
-/// Publishes batches, and returns `Ok` only after the bus has stored them. Clones share the buffer limit.
+/// Publishes batches, and returns `Ok` only after the bus has stored them. Clones share the buffer
+/// limit.
 ///
-/// The deduplication key is the digest of the batch, so a retry after an unknown outcome creates no duplicates.
+/// The deduplication key is the digest of the batch, so a retry after an unknown outcome creates no
+/// duplicates.
 #[derive(Debug)]
 pub struct BusIngestor<B> {
     bus: Arc<B>,
@@ -42,7 +47,12 @@ impl<B: Bus> BusIngestor<B> {
     #[must_use]
     pub fn new(bus: Arc<B>, batches_max: u32) -> Self {
         let batches_max = batches_max.max(1);
-        Self { bus, capacity: Arc::new(Semaphore::new(batches_max as usize)), batches_max, publish_timeout: PUBLISH_TIMEOUT }
+        Self {
+            bus,
+            capacity: Arc::new(Semaphore::new(batches_max as usize)),
+            batches_max,
+            publish_timeout: PUBLISH_TIMEOUT,
+        }
     }
 
     /// Sets how long a request waits for an unavailable bus.
@@ -53,16 +63,21 @@ impl<B: Bus> BusIngestor<B> {
     }
 
     async fn publish(&self, batch: &SignalBatch, deadline: Instant) -> PortResult<()> {
-        let content = serde_json::to_vec(batch).map_err(|error| PortError::refused("a batch", error.to_string()))?;
+        let content = serde_json::to_vec(batch)
+            .map_err(|error| PortError::refused("a batch", error.to_string()))?;
         let key = Digest::of(&content);
         let mut failures = 0;
         loop {
             let attempt = tokio::time::timeout_at(deadline, self.bus.publish(batch, &key)).await;
             let error = match attempt {
                 Ok(Ok(())) => return Ok(()),
-                Ok(Err(error @ (PortError::Unavailable { .. } | PortError::Timeout { .. }))) => error,
+                Ok(Err(error @ (PortError::Unavailable { .. } | PortError::Timeout { .. }))) => {
+                    error
+                }
                 Ok(Err(error)) => return Err(error),
-                Err(_) => PortError::Timeout { what: format!("publishing to {}", batch.subject()) },
+                Err(_) => PortError::Timeout {
+                    what: format!("publishing to {}", batch.subject()),
+                },
             };
             failures += 1;
             let pause = BACKOFF.delay(failures, rand::random());
@@ -76,9 +91,15 @@ impl<B: Bus> BusIngestor<B> {
 
 impl<B: Bus> TelemetryIngestor for BusIngestor<B> {
     async fn ingest(&self, batches: Vec<SignalBatch>) -> PortResult<()> {
-        // A request that exceeds the buffer reserves all of it, because it could otherwise never be accepted.
-        let wanted = u32::try_from(batches.len()).unwrap_or(u32::MAX).min(self.batches_max);
-        let full = || PortError::Full { what: "the gateway's buffer".to_owned(), retry_after_ms: RETRY_AFTER_MS };
+        // A request that exceeds the buffer reserves all of it, because it could otherwise never be
+        // accepted.
+        let wanted = u32::try_from(batches.len())
+            .unwrap_or(u32::MAX)
+            .min(self.batches_max);
+        let full = || PortError::Full {
+            what: "the gateway's buffer".to_owned(),
+            retry_after_ms: RETRY_AFTER_MS,
+        };
         let _reserved = self.capacity.try_acquire_many(wanted).map_err(|_| full())?;
         let deadline = Instant::now() + self.publish_timeout;
         // Publishes sequentially to preserve the order of points within a series.

@@ -18,7 +18,8 @@ pub(super) fn body_text(body: &[u8]) -> Result<Cow<'_, str>, String> {
     text::decode(body).map_err(|error| format!("the body {error}"))
 }
 
-/// Parses a message. The generated types require some fields that the protocol lets senders omit, so a slower second attempt fills them in.
+/// Parses a message. The generated types require some fields that the protocol lets senders omit,
+/// so a slower second attempt fills them in.
 pub(super) fn decode<M: DeserializeOwned>(body: &[u8]) -> Result<M, String> {
     serde_json::from_slice(body).or_else(|_| {
         let mut value: Value = serde_json::from_slice(body).map_err(|error| error.to_string())?;
@@ -36,8 +37,15 @@ fn complete(value: &mut Value) {
                 fill(fields.get_mut(list), &[("values", json!([]))]);
             }
             if let Some(Value::Array(entities)) = fields.get_mut("entityRefs") {
-                let empty = [("schemaUrl", json!("")), ("type", json!("")), ("idKeys", json!([])), ("descriptionKeys", json!([]))];
-                entities.iter_mut().for_each(|entity| fill(Some(entity), &empty));
+                let empty = [
+                    ("schemaUrl", json!("")),
+                    ("type", json!("")),
+                    ("idKeys", json!([])),
+                    ("descriptionKeys", json!([])),
+                ];
+                entities
+                    .iter_mut()
+                    .for_each(|entity| fill(Some(entity), &empty));
             }
             fields.values_mut().for_each(complete);
         }
@@ -57,8 +65,13 @@ fn fill(value: Option<&mut Value>, fields: &[(&str, Value)]) {
 ///
 /// # Errors
 /// Returns a message if the request is invalid.
-pub fn normalise_json(body: &[u8], cluster: &ClusterName, received_at: Timestamp) -> Result<(Vec<SignalBatch>, Rejected), String> {
-    let fields: Map<String, Value> = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+pub fn normalise_json(
+    body: &[u8],
+    cluster: &ClusterName,
+    received_at: Timestamp,
+) -> Result<(Vec<SignalBatch>, Rejected), String> {
+    let fields: Map<String, Value> =
+        serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let read = if fields.contains_key("resourceMetrics") {
         normalise::<ExportMetricsServiceRequest>
     } else if fields.contains_key("resourceSpans") {
@@ -71,7 +84,11 @@ pub fn normalise_json(body: &[u8], cluster: &ClusterName, received_at: Timestamp
     read(body, cluster, received_at)
 }
 
-fn normalise<R: Export>(body: &[u8], cluster: &ClusterName, received_at: Timestamp) -> Result<(Vec<SignalBatch>, Rejected), String> {
+fn normalise<R: Export>(
+    body: &[u8],
+    cluster: &ClusterName,
+    received_at: Timestamp,
+) -> Result<(Vec<SignalBatch>, Rejected), String> {
     Ok(decode::<R>(body)?.normalise(cluster, received_at))
 }
 
@@ -81,8 +98,12 @@ mod tests {
     use picket_core::signal::Signal;
 
     fn only(body: &str) -> Signal {
-        let (batches, rejected) = normalise_json(body.as_bytes(), &"east".into(), Timestamp(0)).unwrap();
-        assert_eq!((batches.len(), batches[0].signals.len(), rejected.count), (1, 1, 0));
+        let (batches, rejected) =
+            normalise_json(body.as_bytes(), &"east".into(), Timestamp(0)).unwrap();
+        assert_eq!(
+            (batches.len(), batches[0].signals.len(), rejected.count),
+            (1, 1, 0)
+        );
         batches[0].signals[0].clone()
     }
 
@@ -91,19 +112,26 @@ mod tests {
         let span = r#""traceId":"5b8aa5a2d2c872e8321cf37308d69df2","spanId":"051581bf3cb55c13","name":"list","kind":2"#;
         for (value, text) in [(r#""arrayValue":{}"#, "[]"), (r#""kvlistValue":{}"#, "{}")] {
             let attributes = format!(r#"[{{"key":"products","value":{{{value}}}}}]"#);
-            let body = format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{{span},"attributes":{attributes}}}]}}]}}]}}"#);
-            let Signal::Span(span) = only(&body) else { panic!("a span") };
+            let body = format!(
+                r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{{span},"attributes":{attributes}}}]}}]}}]}}"#
+            );
+            let Signal::Span(span) = only(&body) else {
+                panic!("a span")
+            };
             assert_eq!(span.attributes["products"], text);
         }
         let entities = r#"{"attributes":[{"key":"service.name","value":{"stringValue":"cart"}}],"entityRefs":[{"type":"service","idKeys":["service.name"]}]}"#;
         let metric = r#"{"name":"queue.length","gauge":{"dataPoints":[{"timeUnixNano":"1796115600000000000","asInt":"7"}]}}"#;
-        let body = format!(r#"{{"resourceMetrics":[{{"resource":{entities},"scopeMetrics":[{{"metrics":[{metric}]}}]}}]}}"#);
+        let body = format!(
+            r#"{{"resourceMetrics":[{{"resource":{entities},"scopeMetrics":[{{"metrics":[{metric}]}}]}}]}}"#
+        );
         assert_eq!(only(&body).resource().service.name, "cart");
     }
 
     #[test]
     fn explains_invalid_request() {
-        let why = |body: &str| normalise_json(body.as_bytes(), &"east".into(), Timestamp(0)).unwrap_err();
+        let why =
+            |body: &str| normalise_json(body.as_bytes(), &"east".into(), Timestamp(0)).unwrap_err();
         assert!(why("{").contains("EOF") && why("{}").starts_with("no resourceMetrics"));
     }
 }

@@ -1,6 +1,8 @@
-//! The gateway receives OTLP over gRPC and HTTP, remote write, alerts and security events, and passes normalised signals to an ingestor.
+//! The gateway receives OTLP over gRPC and HTTP, remote write, alerts and security events, and
+//! passes normalised signals to an ingestor.
 //!
-//! Architecture invariant: the cluster comes from the sender's token; nothing in a payload can name it.
+//! Architecture invariant: the cluster comes from the sender's token; nothing in a payload can name
+//! it.
 
 mod accept;
 mod alert_subject;

@@ -17,7 +17,11 @@ pub(super) const BODY_BYTES_MAX: usize = 4_096;
 
 /// Converts log records, including Kubernetes events.
 #[must_use]
-pub fn normalise_logs(request: &ExportLogsServiceRequest, cluster: &ClusterName, received_at: Timestamp) -> (Vec<SignalBatch>, Rejected) {
+pub fn normalise_logs(
+    request: &ExportLogsServiceRequest,
+    cluster: &ClusterName,
+    received_at: Timestamp,
+) -> (Vec<SignalBatch>, Rejected) {
     let mut batches = Batches::new(cluster);
     for sent in &request.resource_logs {
         let resource = resource(sent.resource.as_ref(), cluster);
@@ -34,24 +38,54 @@ pub fn normalise_logs(request: &ExportLogsServiceRequest, cluster: &ClusterName,
     batches.finish()
 }
 
-fn normalise(sent: &OtlpLog, resource: &Resource, received_at: Timestamp) -> Result<LogRecord, &'static str> {
-    let severity = u8::try_from(sent.severity_number).ok().filter(|severity| *severity <= 24).ok_or("bad_severity")?;
+fn normalise(
+    sent: &OtlpLog,
+    resource: &Resource,
+    received_at: Timestamp,
+) -> Result<LogRecord, &'static str> {
+    let severity = u8::try_from(sent.severity_number)
+        .ok()
+        .filter(|severity| *severity <= 24)
+        .ok_or("bad_severity")?;
     let mut attributes = attributes(&sent.attributes);
     names::rename(&mut attributes);
-    for (name, id, bytes) in [("trace_id", &sent.trace_id, 16), ("span_id", &sent.span_id, 8)] {
+    for (name, id, bytes) in [
+        ("trace_id", &sent.trace_id, 16),
+        ("span_id", &sent.span_id, 8),
+    ] {
         if id.len() == bytes {
             insert_text(&mut attributes, name, &hex::encode(id));
         }
     }
     if !sent.event_name.is_empty() {
-        insert_text(&mut attributes, "event.name", &sanitize(&sent.event_name, 255));
+        insert_text(
+            &mut attributes,
+            "event.name",
+            &sanitize(&sent.event_name, 255),
+        );
     }
     let observed = timestamp(sent.observed_time_unix_nano, received_at);
     let at = timestamp(sent.time_unix_nano, observed);
     let resource = resource.clone();
     let Some(event) = events::extract(sent.body.as_ref(), &mut attributes) else {
-        return Ok(LogRecord { resource, at, severity, body: text_of(sent.body.as_ref(), BODY_BYTES_MAX), attributes });
+        return Ok(LogRecord {
+            resource,
+            at,
+            severity,
+            body: text_of(sent.body.as_ref(), BODY_BYTES_MAX),
+            attributes,
+        });
     };
-    let severity = if severity == 0 { event.severity } else { severity };
-    Ok(LogRecord { resource, at: event.at.unwrap_or(at), severity, body: event.note, attributes })
+    let severity = if severity == 0 {
+        event.severity
+    } else {
+        severity
+    };
+    Ok(LogRecord {
+        resource,
+        at: event.at.unwrap_or(at),
+        severity,
+        body: event.note,
+        attributes,
+    })
 }

@@ -8,9 +8,13 @@ use super::resource::{resource, service};
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
-use opentelemetry_proto::tonic::metrics::v1::{DataPointFlags, Metric, NumberDataPoint, ResourceMetrics, SummaryDataPoint};
+use opentelemetry_proto::tonic::metrics::v1::{
+    DataPointFlags, Metric, NumberDataPoint, ResourceMetrics, SummaryDataPoint,
+};
 use picket_core::ids::{ClusterName, ServiceId};
-use picket_core::signal::{MetricPoint, MetricValue, NetworkFlow, Resource, Signal, SignalBatch, SignalKind, Temporality};
+use picket_core::signal::{
+    MetricPoint, MetricValue, NetworkFlow, Resource, Signal, SignalBatch, SignalKind, Temporality,
+};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -19,7 +23,9 @@ const UNIT_BYTES_MAX: usize = 63;
 /// Workload kinds whose service id includes the kind.
 const WORKLOADS: [&str; 5] = ["StatefulSet", "DaemonSet", "CronJob", "Job", "Pod"];
 
-/// Converts all kinds of metrics. Exponential histograms get explicit bounds, summaries become one gauge per quantile, and flow counters become flow signals. Counter resets pass through unchanged, because detection recognizes them from `start` and the value.
+/// Converts all kinds of metrics. Exponential histograms get explicit bounds, summaries become one
+/// gauge per quantile, and flow counters become flow signals. Counter resets pass through
+/// unchanged, because detection recognizes them from `start` and the value.
 #[must_use]
 pub fn normalise_metrics(
     request: &ExportMetricsServiceRequest,
@@ -31,18 +37,37 @@ pub fn normalise_metrics(
         let mut resource = resource(sent.resource.as_ref(), cluster);
         copy_status_reasons(sent, &mut resource);
         for metric in sent.scope_metrics.iter().flat_map(|scope| &scope.metrics) {
-            Normaliser { resource: &resource, metric, received_at, batches: &mut batches }.metric();
+            Normaliser {
+                resource: &resource,
+                metric,
+                received_at,
+                batches: &mut batches,
+            }
+            .metric();
         }
     }
     batches.finish()
 }
 
-/// Copies a container's status reasons to resource attributes, as collectors do. The semantic conventions send one point per reason instead.
+/// Copies a container's status reasons to resource attributes, as collectors do. The semantic
+/// conventions send one point per reason instead.
 fn copy_status_reasons(sent: &ResourceMetrics, resource: &mut Resource) {
-    for metric in sent.scope_metrics.iter().flat_map(|scope| &scope.metrics).filter(|metric| metric.name == names::STATUS_REASON) {
-        for point in number_points(metric).iter().filter(|point| number(point).is_ok_and(|value| value > 0.0)) {
+    for metric in sent
+        .scope_metrics
+        .iter()
+        .flat_map(|scope| &scope.metrics)
+        .filter(|metric| metric.name == names::STATUS_REASON)
+    {
+        for point in number_points(metric)
+            .iter()
+            .filter(|point| number(point).is_ok_and(|value| value > 0.0))
+        {
             if let Some(reason) = attributes(&point.attributes).get(names::STATUS_REASON) {
-                insert_text(&mut resource.attributes, names::reason_attribute(reason), reason);
+                insert_text(
+                    &mut resource.attributes,
+                    names::reason_attribute(reason),
+                    reason,
+                );
             }
         }
     }
@@ -56,7 +81,8 @@ fn number_points(metric: &Metric) -> &[NumberDataPoint] {
     }
 }
 
-/// The flag "no recorded value" marks the end of a series. Such points are skipped and do not count as rejected.
+/// The flag "no recorded value" marks the end of a series. Such points are skipped and do not count
+/// as rejected.
 fn is_marker(flags: u32) -> bool {
     flags & (DataPointFlags::NoRecordedValueMask as u32) != 0
 }
@@ -74,49 +100,94 @@ impl Normaliser<'_> {
         let named = !metric.name.is_empty() && metric.name.len() <= NAME_BYTES_MAX;
         match &metric.data {
             None => self.batches.rejected.add("no_data"),
-            Some(_) if !named => (0..points_of(metric)).for_each(|_| self.batches.rejected.add("bad_name")),
-            Some(Data::Gauge(_) | Data::Sum(_)) if metric.name == names::STATUS_REASON => self.reasons(),
-            Some(Data::Gauge(_) | Data::Sum(_)) if metric.name == "k8s.pod.status.phase" => self.phases(),
-            Some(Data::Sum(flows)) if names::is_flow(&metric.name) => {
-                flows.data_points.iter().for_each(|point| self.flow(point, flows.aggregation_temporality))
+            Some(_) if !named => {
+                (0..points_of(metric)).for_each(|_| self.batches.rejected.add("bad_name"))
             }
+            Some(Data::Gauge(_) | Data::Sum(_)) if metric.name == names::STATUS_REASON => {
+                self.reasons()
+            }
+            Some(Data::Gauge(_) | Data::Sum(_)) if metric.name == "k8s.pod.status.phase" => {
+                self.phases()
+            }
+            Some(Data::Sum(flows)) if names::is_flow(&metric.name) => flows
+                .data_points
+                .iter()
+                .for_each(|point| self.flow(point, flows.aggregation_temporality)),
             Some(Data::Gauge(gauge)) => {
-                for point in gauge.data_points.iter().filter(|point| !is_marker(point.flags)) {
-                    self.point(&point.attributes, point.time_unix_nano, number(point).map(|value| MetricValue::Gauge { value }));
+                for point in gauge
+                    .data_points
+                    .iter()
+                    .filter(|point| !is_marker(point.flags))
+                {
+                    self.point(
+                        &point.attributes,
+                        point.time_unix_nano,
+                        number(point).map(|value| MetricValue::Gauge { value }),
+                    );
                 }
             }
             Some(Data::Sum(data)) => {
-                for point in data.data_points.iter().filter(|point| !is_marker(point.flags)) {
-                    let value = sum(point, data.aggregation_temporality, data.is_monotonic, self.received_at);
+                for point in data
+                    .data_points
+                    .iter()
+                    .filter(|point| !is_marker(point.flags))
+                {
+                    let value = sum(
+                        point,
+                        data.aggregation_temporality,
+                        data.is_monotonic,
+                        self.received_at,
+                    );
                     self.point(&point.attributes, point.time_unix_nano, value);
                 }
             }
             Some(Data::Histogram(data)) => {
-                for point in data.data_points.iter().filter(|point| !is_marker(point.flags)) {
+                for point in data
+                    .data_points
+                    .iter()
+                    .filter(|point| !is_marker(point.flags))
+                {
                     let value = histogram(point, data.aggregation_temporality, self.received_at);
                     self.point(&point.attributes, point.time_unix_nano, value);
                 }
             }
             Some(Data::ExponentialHistogram(data)) => {
-                for point in data.data_points.iter().filter(|point| !is_marker(point.flags)) {
+                for point in data
+                    .data_points
+                    .iter()
+                    .filter(|point| !is_marker(point.flags))
+                {
                     let value = exponential(point, data.aggregation_temporality, self.received_at);
                     self.point(&point.attributes, point.time_unix_nano, value);
                 }
             }
-            Some(Data::Summary(summary)) => {
-                summary.data_points.iter().filter(|point| !is_marker(point.flags)).for_each(|point| self.summary(point))
-            }
+            Some(Data::Summary(summary)) => summary
+                .data_points
+                .iter()
+                .filter(|point| !is_marker(point.flags))
+                .for_each(|point| self.summary(point)),
         }
     }
 
     fn point(&mut self, sent: &[KeyValue], nanos: u64, value: Result<MetricValue, &'static str>) {
         match value {
-            Ok(value) => self.push(names::metric(&self.metric.name), attributes(sent), nanos, value),
+            Ok(value) => self.push(
+                names::metric(&self.metric.name),
+                attributes(sent),
+                nanos,
+                value,
+            ),
             Err(reason) => self.batches.rejected.add(reason),
         }
     }
 
-    fn push(&mut self, name: &str, mut attributes: BTreeMap<String, String>, nanos: u64, value: MetricValue) {
+    fn push(
+        &mut self,
+        name: &str,
+        mut attributes: BTreeMap<String, String>,
+        nanos: u64,
+        value: MetricValue,
+    ) {
         names::rename(&mut attributes);
         let point = MetricPoint {
             resource: self.resource.clone(),
@@ -126,12 +197,17 @@ impl Normaliser<'_> {
             at: timestamp(nanos, self.received_at),
             value,
         };
-        self.batches.push(SignalKind::Metrics, Signal::Metric(point));
+        self.batches
+            .push(SignalKind::Metrics, Signal::Metric(point));
     }
 
-    /// Converts a waiting reason to a readiness of 0. Other reasons keep their metric name. The resource carries all reasons.
+    /// Converts a waiting reason to a readiness of 0. Other reasons keep their metric name. The
+    /// resource carries all reasons.
     fn reasons(&mut self) {
-        for point in number_points(self.metric).iter().filter(|point| !is_marker(point.flags)) {
+        for point in number_points(self.metric)
+            .iter()
+            .filter(|point| !is_marker(point.flags))
+        {
             let value = match number(point) {
                 Ok(value) if value > 0.0 => value,
                 Ok(_) => continue,
@@ -141,20 +217,37 @@ impl Normaliser<'_> {
                 }
             };
             let attributes = attributes(&point.attributes);
-            let waits = attributes.get(names::STATUS_REASON).is_some_and(|reason| names::reason_attribute(reason) == names::WAITING_REASON);
-            let (name, value) = if waits { ("k8s.container.ready", 0.0) } else { (names::STATUS_REASON, value) };
+            let waits = attributes
+                .get(names::STATUS_REASON)
+                .is_some_and(|reason| names::reason_attribute(reason) == names::WAITING_REASON);
+            let (name, value) = if waits {
+                ("k8s.container.ready", 0.0)
+            } else {
+                (names::STATUS_REASON, value)
+            };
             let attributes = if waits { BTreeMap::new() } else { attributes };
-            self.push(name, attributes, point.time_unix_nano, MetricValue::Gauge { value });
+            self.push(
+                name,
+                attributes,
+                point.time_unix_nano,
+                MetricValue::Gauge { value },
+            );
         }
     }
 
-    /// Converts one point per phase, with the value 1 for the current phase, to the collector's single phase number.
+    /// Converts one point per phase, with the value 1 for the current phase, to the collector's
+    /// single phase number.
     fn phases(&mut self) {
-        for point in number_points(self.metric).iter().filter(|point| !is_marker(point.flags)) {
+        for point in number_points(self.metric)
+            .iter()
+            .filter(|point| !is_marker(point.flags))
+        {
             let mut attributes = attributes(&point.attributes);
             match (number(point), attributes.remove("k8s.pod.status.phase")) {
                 (Ok(value), Some(phase)) if value > 0.0 => {
-                    let value = MetricValue::Gauge { value: names::pod_phase(&phase) };
+                    let value = MetricValue::Gauge {
+                        value: names::pod_phase(&phase),
+                    };
                     self.push("k8s.pod.phase", attributes, point.time_unix_nano, value);
                 }
                 (Ok(_), Some(_)) => {}
@@ -164,28 +257,50 @@ impl Normaliser<'_> {
         }
     }
 
-    /// Cumulative totals pass through unchanged, because computing the increase requires the previous point.
+    /// Cumulative totals pass through unchanged, because computing the increase requires the
+    /// previous point.
     fn flow(&mut self, point: &NumberDataPoint, sent_temporality: i32) {
         if is_marker(point.flags) {
             return;
         }
         let mut attributes = attributes(&point.attributes);
         let mut take = |name: &str| attributes.remove(name).unwrap_or_default();
-        let source = [take("k8s.src.namespace"), take("k8s.src.owner.type"), take("k8s.src.owner.name")];
-        let peer = [take("k8s.dst.namespace"), take("k8s.dst.owner.type"), take("k8s.dst.owner.name")];
+        let source = [
+            take("k8s.src.namespace"),
+            take("k8s.src.owner.type"),
+            take("k8s.src.owner.name"),
+        ];
+        let peer = [
+            take("k8s.dst.namespace"),
+            take("k8s.dst.owner.type"),
+            take("k8s.dst.owner.name"),
+        ];
         let at = timestamp(point.time_unix_nano, self.received_at);
         let (bytes, total_since) = match (number(point), temporality(sent_temporality)) {
             (Err(reason), _) | (_, Err(reason)) => return self.batches.rejected.add(reason),
             (Ok(bytes), _) if bytes < 0.0 => return self.batches.rejected.add("negative_counter"),
-            (Ok(bytes), Ok(Temporality::Cumulative)) => (bytes, Some(timestamp(point.start_time_unix_nano, at))),
+            (Ok(bytes), Ok(Temporality::Cumulative)) => {
+                (bytes, Some(timestamp(point.start_time_unix_nano, at)))
+            }
             (Ok(bytes), Ok(Temporality::Delta)) => (bytes, None),
         };
         if source[2].is_empty() || peer[2].is_empty() {
             return self.batches.rejected.add("flow_without_sides");
         }
         let cluster = self.resource.service.cluster.clone();
-        let sender = Resource { service: owner(&cluster, &source), pod: None, attributes: attributes.into(), ..self.resource.clone() };
-        let flow = NetworkFlow { resource: sender, peer: owner(&cluster, &peer), at, bytes, total_since };
+        let sender = Resource {
+            service: owner(&cluster, &source),
+            pod: None,
+            attributes: attributes.into(),
+            ..self.resource.clone()
+        };
+        let flow = NetworkFlow {
+            resource: sender,
+            peer: owner(&cluster, &peer),
+            at,
+            bytes,
+            total_since,
+        };
         self.batches.push(SignalKind::Flows, Signal::Flow(flow));
     }
 
@@ -198,15 +313,27 @@ impl Normaliser<'_> {
             }
             let mut attributes = attributes(&point.attributes);
             insert_text(&mut attributes, "quantile", &quantile.quantile.to_string());
-            self.push(names::metric(&self.metric.name), attributes, point.time_unix_nano, MetricValue::Gauge { value: quantile.value });
+            self.push(
+                names::metric(&self.metric.name),
+                attributes,
+                point.time_unix_nano,
+                MetricValue::Gauge {
+                    value: quantile.value,
+                },
+            );
         }
     }
 }
 
-/// Returns the workload on one side of a flow. Other objects, such as a Service, get an id without the kind.
+/// Returns the workload on one side of a flow. Other objects, such as a Service, get an id without
+/// the kind.
 fn owner(cluster: &ClusterName, [namespace, kind, name]: &[String; 3]) -> ServiceId {
     let bare = service(cluster, namespace, name);
-    if WORKLOADS.contains(&kind.as_str()) { ServiceId::of_workload(cluster.clone(), &bare.namespace, kind, name) } else { bare }
+    if WORKLOADS.contains(&kind.as_str()) {
+        ServiceId::of_workload(cluster.clone(), &bare.namespace, kind, name)
+    } else {
+        bare
+    }
 }
 
 fn points_of(metric: &Metric) -> usize {

@@ -12,13 +12,20 @@ const METRICS: [(&str, &str); 9] = [
     ("k8s.deployment.pod.available", "k8s.deployment.available"),
     ("rpc.server.call.duration", "rpc.server.duration"),
     ("rpc.client.call.duration", "rpc.client.duration"),
-    ("container.memory.working_set_bytes", "container.memory.working_set"),
+    (
+        "container.memory.working_set_bytes",
+        "container.memory.working_set",
+    ),
 ];
 
 const ATTRIBUTES: [(&str, &str); 1] = [("service.peer.name", "peer.service")];
 
 /// The metric for network flows, with each sender's prefix.
-const FLOWS: [&str; 3] = ["obi.network.flow.bytes", "otel_ebpf.network.flow.bytes", "beyla.network.flow.bytes"];
+const FLOWS: [&str; 3] = [
+    "obi.network.flow.bytes",
+    "otel_ebpf.network.flow.bytes",
+    "beyla.network.flow.bytes",
+];
 
 /// In the semantic conventions, this metric has one point per reason.
 pub(super) const STATUS_REASON: &str = "k8s.container.status.reason";
@@ -27,11 +34,22 @@ pub(super) const LAST_TERMINATED_REASON: &str = "k8s.container.status.last_termi
 /// The resource attribute that reports why a container is waiting.
 pub(super) const WAITING_REASON: &str = "k8s.container.status.waiting_reason";
 
-const TERMINATED: [&str; 7] = ["OOMKilled", "Error", "Completed", "ContainerCannotRun", "DeadlineExceeded", "Evicted", "StartError"];
+const TERMINATED: [&str; 7] = [
+    "OOMKilled",
+    "Error",
+    "Completed",
+    "ContainerCannotRun",
+    "DeadlineExceeded",
+    "Evicted",
+    "StartError",
+];
 
 /// The collector's name of a metric.
 pub(super) fn metric(name: &str) -> &str {
-    METRICS.iter().find(|(convention, _)| *convention == name).map_or(name, |(_, collector)| collector)
+    METRICS
+        .iter()
+        .find(|(convention, _)| *convention == name)
+        .map_or(name, |(_, collector)| collector)
 }
 
 /// True when a metric counts the bytes of flows.
@@ -50,7 +68,11 @@ pub(super) fn rename(attributes: &mut BTreeMap<String, String>) {
 
 /// Returns the resource attribute for a container's status reason.
 pub(super) fn reason_attribute(reason: &str) -> &'static str {
-    if TERMINATED.contains(&reason) { LAST_TERMINATED_REASON } else { WAITING_REASON }
+    if TERMINATED.contains(&reason) {
+        LAST_TERMINATED_REASON
+    } else {
+        WAITING_REASON
+    }
 }
 
 /// The collector's number of a pod's phase.

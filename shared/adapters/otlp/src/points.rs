@@ -2,7 +2,9 @@
 
 use super::exponential::{explicit, total};
 use opentelemetry_proto::tonic::metrics::v1::number_data_point::Value;
-use opentelemetry_proto::tonic::metrics::v1::{AggregationTemporality, ExponentialHistogramDataPoint, HistogramDataPoint, NumberDataPoint};
+use opentelemetry_proto::tonic::metrics::v1::{
+    AggregationTemporality, ExponentialHistogramDataPoint, HistogramDataPoint, NumberDataPoint,
+};
 use picket_core::signal::{MetricValue, Temporality};
 use picket_core::time::Timestamp;
 
@@ -12,7 +14,11 @@ const NANOS_PER_MS: u64 = 1_000_000;
 
 /// Converts nanoseconds to a timestamp. Returns `otherwise` if the time is unset.
 pub(super) fn timestamp(nanos: u64, otherwise: Timestamp) -> Timestamp {
-    if nanos == 0 { otherwise } else { Timestamp((nanos / NANOS_PER_MS) as i64) }
+    if nanos == 0 {
+        otherwise
+    } else {
+        Timestamp((nanos / NANOS_PER_MS) as i64)
+    }
 }
 
 pub(super) fn number(point: &NumberDataPoint) -> Result<f64, &'static str> {
@@ -21,7 +27,11 @@ pub(super) fn number(point: &NumberDataPoint) -> Result<f64, &'static str> {
         Some(Value::AsInt(value)) => value as f64,
         None => return Err("no_value"),
     };
-    if value.is_finite() { Ok(value) } else { Err("not_finite") }
+    if value.is_finite() {
+        Ok(value)
+    } else {
+        Err("not_finite")
+    }
 }
 
 pub(super) fn temporality(sent: i32) -> Result<Temporality, &'static str> {
@@ -32,7 +42,8 @@ pub(super) fn temporality(sent: i32) -> Result<Temporality, &'static str> {
     }
 }
 
-/// Converts a sum. A cumulative sum that is not monotonic represents a current value, so it becomes a gauge.
+/// Converts a sum. A cumulative sum that is not monotonic represents a current value, so it becomes
+/// a gauge.
 pub(super) fn sum(
     point: &NumberDataPoint,
     sent_temporality: i32,
@@ -46,11 +57,23 @@ pub(super) fn sum(
     if monotonic && value < 0.0 {
         return Err("negative_counter");
     }
-    let start = timestamp(point.start_time_unix_nano, timestamp(point.time_unix_nano, received_at));
-    Ok(MetricValue::Sum { value, monotonic, temporality, start })
+    let start = timestamp(
+        point.start_time_unix_nano,
+        timestamp(point.time_unix_nano, received_at),
+    );
+    Ok(MetricValue::Sum {
+        value,
+        monotonic,
+        temporality,
+        start,
+    })
 }
 
-pub(super) fn histogram(point: &HistogramDataPoint, sent_temporality: i32, received_at: Timestamp) -> Result<MetricValue, &'static str> {
+pub(super) fn histogram(
+    point: &HistogramDataPoint,
+    sent_temporality: i32,
+    received_at: Timestamp,
+) -> Result<MetricValue, &'static str> {
     let temporality = temporality(sent_temporality)?;
     let bounds = &point.explicit_bounds;
     if bounds.len() > BUCKETS_MAX {
@@ -60,13 +83,27 @@ pub(super) fn histogram(point: &HistogramDataPoint, sent_temporality: i32, recei
         return Err("not_finite");
     }
     // A histogram without buckets has only a sum and a count.
-    let counts = if point.bucket_counts.is_empty() && bounds.is_empty() { vec![point.count] } else { point.bucket_counts.clone() };
+    let counts = if point.bucket_counts.is_empty() && bounds.is_empty() {
+        vec![point.count]
+    } else {
+        point.bucket_counts.clone()
+    };
     let ascending = bounds.windows(2).all(|pair| pair[0] < pair[1]);
     if !ascending || counts.len() != bounds.len() + 1 || total(&counts) != Some(point.count) {
         return Err("inconsistent_histogram");
     }
-    let start = timestamp(point.start_time_unix_nano, timestamp(point.time_unix_nano, received_at));
-    Ok(MetricValue::Histogram { bounds: bounds.clone(), counts, sum: finite_sum(point.sum)?, count: point.count, temporality, start })
+    let start = timestamp(
+        point.start_time_unix_nano,
+        timestamp(point.time_unix_nano, received_at),
+    );
+    Ok(MetricValue::Histogram {
+        bounds: bounds.clone(),
+        counts,
+        sum: finite_sum(point.sum)?,
+        count: point.count,
+        temporality,
+        start,
+    })
 }
 
 pub(super) fn exponential(
@@ -76,11 +113,25 @@ pub(super) fn exponential(
 ) -> Result<MetricValue, &'static str> {
     let temporality = temporality(sent_temporality)?;
     let (bounds, counts) = explicit(point)?;
-    let start = timestamp(point.start_time_unix_nano, timestamp(point.time_unix_nano, received_at));
-    Ok(MetricValue::Histogram { bounds, counts, sum: finite_sum(point.sum)?, count: point.count, temporality, start })
+    let start = timestamp(
+        point.start_time_unix_nano,
+        timestamp(point.time_unix_nano, received_at),
+    );
+    Ok(MetricValue::Histogram {
+        bounds,
+        counts,
+        sum: finite_sum(point.sum)?,
+        count: point.count,
+        temporality,
+        start,
+    })
 }
 
 fn finite_sum(sum: Option<f64>) -> Result<f64, &'static str> {
     let sum = sum.unwrap_or(0.0);
-    if sum.is_finite() { Ok(sum) } else { Err("not_finite") }
+    if sum.is_finite() {
+        Ok(sum)
+    } else {
+        Err("not_finite")
+    }
 }

@@ -60,7 +60,8 @@ impl Reason {
     }
 }
 
-/// The counters of one gateway. `picket_gateway_rejected_total{reason}` has the totals of all gateways.
+/// The counters of one gateway. `picket_gateway_rejected_total{reason}` has the totals of all
+/// gateways.
 #[derive(Debug, Default)]
 pub struct Rejections {
     counts: [AtomicU64; Reason::ALL.len()],
@@ -71,7 +72,8 @@ impl Rejections {
     pub(super) fn count(&self, reason: Reason, number: u64) {
         if number > 0 {
             self.counts[reason as usize].fetch_add(number, Ordering::Relaxed);
-            metrics::counter!("picket_gateway_rejected_total", "reason" => reason.as_str()).increment(number);
+            metrics::counter!("picket_gateway_rejected_total", "reason" => reason.as_str())
+                .increment(number);
         }
     }
 
@@ -95,6 +97,10 @@ impl Rejections {
     /// Returns the non-zero counters by label.
     #[must_use]
     pub fn snapshot(&self) -> BTreeMap<&'static str, u64> {
-        Reason::ALL.into_iter().map(|reason| (reason.as_str(), self.of(reason))).filter(|(_, count)| *count > 0).collect()
+        Reason::ALL
+            .into_iter()
+            .map(|reason| (reason.as_str(), self.of(reason)))
+            .filter(|(_, count)| *count > 0)
+            .collect()
     }
 }

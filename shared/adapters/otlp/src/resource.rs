@@ -7,39 +7,77 @@ use picket_core::signal::Resource;
 use std::collections::BTreeMap;
 
 /// Attributes that name the workload if `service.name` is missing, in order of preference.
-const WORKLOADS: [&str; 5] = ["k8s.deployment.name", "k8s.statefulset.name", "k8s.daemonset.name", "k8s.cronjob.name", "k8s.job.name"];
+const WORKLOADS: [&str; 5] = [
+    "k8s.deployment.name",
+    "k8s.statefulset.name",
+    "k8s.daemonset.name",
+    "k8s.cronjob.name",
+    "k8s.job.name",
+];
 
 /// Converts a resource. `cluster` comes from the sender's token.
 pub(super) fn resource(sent: Option<&OtlpResource>, cluster: &ClusterName) -> Resource {
-    from_attributes(sent.map(|resource| attributes(&resource.attributes)).unwrap_or_default(), cluster)
+    from_attributes(
+        sent.map(|resource| attributes(&resource.attributes))
+            .unwrap_or_default(),
+        cluster,
+    )
 }
 
 /// Moves attributes that have a dedicated field into that field.
-pub(super) fn from_attributes(mut attributes: BTreeMap<String, String>, cluster: &ClusterName) -> Resource {
+pub(super) fn from_attributes(
+    mut attributes: BTreeMap<String, String>,
+    cluster: &ClusterName,
+) -> Resource {
     let mut take = |name: &str| attributes.remove(name).filter(|text| !text.is_empty());
     let service_namespace = take("service.namespace");
-    let namespace = take("k8s.namespace.name").or(service_namespace).unwrap_or_default();
+    let namespace = take("k8s.namespace.name")
+        .or(service_namespace)
+        .unwrap_or_default();
     // SDKs without a configured name send a placeholder such as `unknown_service:python`.
     let named = take("service.name").filter(|name| !name.starts_with("unknown_service"));
     let pod = take("k8s.pod.name");
     let node = take("k8s.node.name");
     let version = take("service.version");
-    let name = named.or_else(|| WORKLOADS.iter().find_map(|workload| attributes.get(*workload).cloned())).unwrap_or_default();
+    let name = named
+        .or_else(|| {
+            WORKLOADS
+                .iter()
+                .find_map(|workload| attributes.get(*workload).cloned())
+        })
+        .unwrap_or_default();
     // Only the token determines the cluster.
     attributes.remove("k8s.cluster.name");
-    Resource { service: service(cluster, &namespace, &name), pod, node, version, attributes: attributes.into() }
+    Resource {
+        service: service(cluster, &namespace, &name),
+        pod,
+        node,
+        version,
+        attributes: attributes.into(),
+    }
 }
 
 /// Replaces slashes in the namespace, because they separate the parts of a formatted id.
 pub(super) fn service(cluster: &ClusterName, namespace: &str, name: &str) -> ServiceId {
-    ServiceId { cluster: cluster.clone(), namespace: namespace.replace('/', "_"), name: name.to_owned() }
+    ServiceId {
+        cluster: cluster.clone(),
+        namespace: namespace.replace('/', "_"),
+        name: name.to_owned(),
+    }
 }
 
-/// Infers the kind and name of a pod's workload from the naming patterns of Deployments, StatefulSets, DaemonSets and CronJobs. If no pattern matches, the pod's name is used as the workload name.
+/// Infers the kind and name of a pod's workload from the naming patterns of Deployments,
+/// StatefulSets, DaemonSets and CronJobs. If no pattern matches, the pod's name is used as the
+/// workload name.
 pub(super) fn owner_of_pod(pod: &str) -> (&'static str, &str) {
     // The alphabet of Kubernetes' generated suffixes has no vowels.
-    let generated = |text: &str| text.bytes().all(|b| b.is_ascii_digit() || (b.is_ascii_lowercase() && !b"aeiou".contains(&b)));
-    let Some((rest, last)) = pod.rsplit_once('-') else { return ("Deployment", pod) };
+    let generated = |text: &str| {
+        text.bytes()
+            .all(|b| b.is_ascii_digit() || (b.is_ascii_lowercase() && !b"aeiou".contains(&b)))
+    };
+    let Some((rest, last)) = pod.rsplit_once('-') else {
+        return ("Deployment", pod);
+    };
     if !last.is_empty() && last.bytes().all(|b| b.is_ascii_digit()) && last.len() < 5 {
         return ("StatefulSet", rest);
     }
@@ -48,10 +86,16 @@ pub(super) fn owner_of_pod(pod: &str) -> (&'static str, &str) {
     }
     match rest.rsplit_once('-') {
         // A CronJob adds the scheduled minute.
-        Some((schedule, minute)) if minute.len() == 8 && minute.starts_with(['2', '3']) && minute.bytes().all(|b| b.is_ascii_digit()) => {
+        Some((schedule, minute))
+            if minute.len() == 8
+                && minute.starts_with(['2', '3'])
+                && minute.bytes().all(|b| b.is_ascii_digit()) =>
+        {
             ("CronJob", schedule)
         }
-        Some((workload, hash)) if (6..=10).contains(&hash.len()) && generated(hash) => ("Deployment", workload),
+        Some((workload, hash)) if (6..=10).contains(&hash.len()) && generated(hash) => {
+            ("Deployment", workload)
+        }
         _ => ("DaemonSet", rest),
     }
 }
@@ -61,7 +105,13 @@ mod tests {
     use super::*;
 
     fn of(pairs: &[(&str, &str)]) -> Resource {
-        from_attributes(pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect(), &"east".into())
+        from_attributes(
+            pairs
+                .iter()
+                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
+                .collect(),
+            &"east".into(),
+        )
     }
 
     #[test]
@@ -76,13 +126,21 @@ mod tests {
         ]);
         assert_eq!(got.service, ServiceId::new("east", "shop", "cart"));
         assert_eq!(got.pod.as_deref(), Some("cart-1"));
-        assert_eq!(got.attributes, BTreeMap::from([("x".to_owned(), "y".to_owned())]).into());
+        assert_eq!(
+            got.attributes,
+            BTreeMap::from([("x".to_owned(), "y".to_owned())]).into()
+        );
     }
 
     #[test]
     fn unnamed_sender_falls_back_to_workload() {
         assert_eq!(
-            of(&[("service.name", "unknown_service:python"), ("k8s.deployment.name", "cart"), ("service.namespace", "a/b")]).service,
+            of(&[
+                ("service.name", "unknown_service:python"),
+                ("k8s.deployment.name", "cart"),
+                ("service.namespace", "a/b")
+            ])
+            .service,
             ServiceId::new("east", "a_b", "cart")
         );
         assert_eq!(of(&[]).service, ServiceId::new("east", "", ""));

@@ -1,7 +1,10 @@
-//! Estimates how large a signal is as JSON. Writing the JSON to find out would cost more than all other work on the signal.
+//! Estimates how large a signal is as JSON. Writing the JSON to find out would cost more than all
+//! other work on the signal.
 
 use picket_core::ids::ServiceId;
-use picket_core::signal::{LogRecord, MetricPoint, MetricValue, NetworkFlow, Resource, SecurityEvent, Signal, Span};
+use picket_core::signal::{
+    LogRecord, MetricPoint, MetricValue, NetworkFlow, Resource, SecurityEvent, Signal, Span,
+};
 use std::collections::BTreeMap;
 
 /// Space for the names of a signal's fields, and for its numbers outside lists.
@@ -28,11 +31,23 @@ static ESCAPE_BYTES: [u8; 256] = {
     added
 };
 
-/// Returns an upper bound for the size of a signal as JSON. It exceeds the size by less than `FIELDS_BYTES`, except for long histograms.
+/// Returns an upper bound for the size of a signal as JSON. It exceeds the size by less than
+/// `FIELDS_BYTES`, except for long histograms.
 pub(super) fn json_bytes_max(signal: &Signal) -> usize {
     let own = match signal {
-        Signal::Metric(MetricPoint { resource: _, name, unit, attributes, at: _, value }) => {
-            let numbers = if let MetricValue::Histogram { bounds, counts, .. } = value { bounds.len() + counts.len() } else { 0 };
+        Signal::Metric(MetricPoint {
+            resource: _,
+            name,
+            unit,
+            attributes,
+            at: _,
+            value,
+        }) => {
+            let numbers = if let MetricValue::Histogram { bounds, counts, .. } = value {
+                bounds.len() + counts.len()
+            } else {
+                0
+            };
             text(name) + text(unit) + map(attributes) + numbers * NUMBER_BYTES
         }
         Signal::Span(span) => {
@@ -49,16 +64,50 @@ pub(super) fn json_bytes_max(signal: &Signal) -> usize {
                 peer_service,
                 attributes,
             } = span;
-            text(trace_id) + text(span_id) + text(parent_span_id) + text(name) + option(peer_service.as_deref()) + map(attributes)
+            text(trace_id)
+                + text(span_id)
+                + text(parent_span_id)
+                + text(name)
+                + option(peer_service.as_deref())
+                + map(attributes)
         }
-        Signal::Log(LogRecord { resource: _, at: _, severity: _, body, attributes }) => text(body) + map(attributes),
-        Signal::Flow(NetworkFlow { resource: _, peer, at: _, bytes: _, total_since: _ }) => service(peer),
-        Signal::Event(SecurityEvent { resource: _, at: _, rule, priority, output, fields }) => {
-            text(rule) + text(priority) + text(output) + map(fields)
-        }
+        Signal::Log(LogRecord {
+            resource: _,
+            at: _,
+            severity: _,
+            body,
+            attributes,
+        }) => text(body) + map(attributes),
+        Signal::Flow(NetworkFlow {
+            resource: _,
+            peer,
+            at: _,
+            bytes: _,
+            total_since: _,
+        }) => service(peer),
+        Signal::Event(SecurityEvent {
+            resource: _,
+            at: _,
+            rule,
+            priority,
+            output,
+            fields,
+        }) => text(rule) + text(priority) + text(output) + map(fields),
     };
-    let Resource { service: sender, pod, node, version, attributes } = signal.resource();
-    FIELDS_BYTES + service(sender) + option(pod.as_deref()) + option(node.as_deref()) + option(version.as_deref()) + map(attributes) + own
+    let Resource {
+        service: sender,
+        pod,
+        node,
+        version,
+        attributes,
+    } = signal.resource();
+    FIELDS_BYTES
+        + service(sender)
+        + option(pod.as_deref())
+        + option(node.as_deref())
+        + option(version.as_deref())
+        + map(attributes)
+        + own
 }
 
 /// The quotes are part of `FIELDS_BYTES`, or of [`map`].
@@ -96,7 +145,9 @@ mod tests {
     fn signals(sample: &str) -> Vec<Signal> {
         let long = |name: &str| format!("{name}{sample}");
         let at = Timestamp(i64::MIN);
-        let attributes: BTreeMap<String, String> = (0..20).map(|n| (long(&n.to_string()), long("value"))).collect();
+        let attributes: BTreeMap<String, String> = (0..20)
+            .map(|n| (long(&n.to_string()), long("value")))
+            .collect();
         let service = ServiceId::new(long("east"), &long("shop"), &long("cart"));
         let resource = Resource {
             service: service.clone(),
@@ -107,13 +158,25 @@ mod tests {
         };
         let point = |value| {
             let (resource, attributes) = (resource.clone(), attributes.clone());
-            Signal::Metric(MetricPoint { resource, name: long("name"), unit: long("ms"), attributes, at, value })
+            Signal::Metric(MetricPoint {
+                resource,
+                name: long("name"),
+                unit: long("ms"),
+                attributes,
+                at,
+                value,
+            })
         };
         let value = -f64::MIN_POSITIVE / 3.0;
         let (temporality, start) = (Temporality::Cumulative, at);
         vec![
             point(MetricValue::Gauge { value }),
-            point(MetricValue::Sum { value, monotonic: false, temporality, start }),
+            point(MetricValue::Sum {
+                value,
+                monotonic: false,
+                temporality,
+                start,
+            }),
             point(MetricValue::Histogram {
                 bounds: vec![value; 50],
                 counts: vec![u64::MAX; 51],
@@ -142,7 +205,13 @@ mod tests {
                 body: long("body"),
                 attributes: attributes.clone(),
             }),
-            Signal::Flow(NetworkFlow { resource: resource.clone(), peer: service, at, bytes: value, total_since: Some(at) }),
+            Signal::Flow(NetworkFlow {
+                resource: resource.clone(),
+                peer: service,
+                at,
+                bytes: value,
+                total_since: Some(at),
+            }),
             Signal::Event(SecurityEvent {
                 resource,
                 at,
@@ -156,10 +225,22 @@ mod tests {
 
     #[test]
     fn estimate_is_tight_upper_bound() {
-        for sample in ["", "plain", "\"quoted\\\" ", "\n\t\r\u{0}\u{1f}\u{7f}", "größer als 😀"] {
+        for sample in [
+            "",
+            "plain",
+            "\"quoted\\\" ",
+            "\n\t\r\u{0}\u{1f}\u{7f}",
+            "größer als 😀",
+        ] {
             for signal in signals(sample) {
-                let (size, bound) = (serde_json::to_vec(&signal).unwrap().len(), json_bytes_max(&signal));
-                assert!(size <= bound && bound < size + FIELDS_BYTES, "{size} bytes, bound {bound}: {signal:?}");
+                let (size, bound) = (
+                    serde_json::to_vec(&signal).unwrap().len(),
+                    json_bytes_max(&signal),
+                );
+                assert!(
+                    size <= bound && bound < size + FIELDS_BYTES,
+                    "{size} bytes, bound {bound}: {signal:?}"
+                );
             }
         }
     }

@@ -33,7 +33,8 @@ pub struct CertificateError {
     why: String,
 }
 
-/// The gateway's certificate and key. After the files change, new connections use the new certificate.
+/// The gateway's certificate and key. After the files change, new connections use the new
+/// certificate.
 #[derive(Debug)]
 pub struct ServerCertificate {
     certificate_file: PathBuf,
@@ -57,11 +58,22 @@ impl ServerCertificate {
     ///
     /// # Errors
     /// Returns the file that cannot be used, and the reason.
-    pub fn open(certificate_file: impl Into<PathBuf>, key_file: impl Into<PathBuf>) -> Result<Self, CertificateError> {
+    pub fn open(
+        certificate_file: impl Into<PathBuf>,
+        key_file: impl Into<PathBuf>,
+    ) -> Result<Self, CertificateError> {
         let (certificate_file, key_file) = (certificate_file.into(), key_file.into());
         let versions = [version(&certificate_file), version(&key_file)];
         let key = read(&certificate_file, &key_file)?;
-        Ok(Self { certificate_file, key_file, cached: Mutex::new(CachedCertificate { key, versions, checked_at: Instant::now() }) })
+        Ok(Self {
+            certificate_file,
+            key_file,
+            cached: Mutex::new(CachedCertificate {
+                key,
+                versions,
+                checked_at: Instant::now(),
+            }),
+        })
     }
 
     fn current(&self) -> Arc<CertifiedKey> {
@@ -74,8 +86,8 @@ impl ServerCertificate {
         Arc::clone(&cached.key)
     }
 
-    /// Reads the files again if they have changed. If only one of them has been replaced so far, they do not match, and the gateway keeps
-    /// the last certificate.
+    /// Reads the files again if they have changed. If only one of them has been replaced so far,
+    /// they do not match, and the gateway keeps the last certificate.
     fn refresh(&self, cached: &mut CachedCertificate) {
         let versions = [version(&self.certificate_file), version(&self.key_file)];
         if versions == cached.versions {
@@ -87,7 +99,9 @@ impl ServerCertificate {
                 tracing::info!(file = %self.certificate_file.display(), "a new certificate was read");
                 cached.key = key;
             }
-            Err(error) => tracing::warn!(%error, "the new certificate cannot be used; keeping the previous one"),
+            Err(error) => {
+                tracing::warn!(%error, "the new certificate cannot be used; keeping the previous one")
+            }
         }
     }
 }
@@ -104,25 +118,38 @@ fn version(path: &Path) -> Option<(u64, SystemTime, u64)> {
 }
 
 fn read(certificate_file: &Path, key_file: &Path) -> Result<Arc<CertifiedKey>, CertificateError> {
-    let bad = |path: &Path, why: String| CertificateError { path: path.to_owned(), why };
+    let bad = |path: &Path, why: String| CertificateError {
+        path: path.to_owned(),
+        why,
+    };
     let bytes = |path: &Path| std::fs::read(path).map_err(|error| bad(path, error.to_string()));
-    let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&bytes(certificate_file)?)
-        .collect::<Result<_, _>>()
-        .map_err(|error| bad(certificate_file, format!("no certificate in PEM: {error}")))?;
+    let chain: Vec<CertificateDer<'static>> =
+        CertificateDer::pem_slice_iter(&bytes(certificate_file)?)
+            .collect::<Result<_, _>>()
+            .map_err(|error| bad(certificate_file, format!("no certificate in PEM: {error}")))?;
     if chain.is_empty() {
-        return Err(bad(certificate_file, "contains no PEM certificate".to_owned()));
+        return Err(bad(
+            certificate_file,
+            "contains no PEM certificate".to_owned(),
+        ));
     }
-    let key =
-        PrivateKeyDer::from_pem_slice(&bytes(key_file)?).map_err(|error| bad(key_file, format!("contains no PEM private key: {error}")))?;
+    let key = PrivateKeyDer::from_pem_slice(&bytes(key_file)?)
+        .map_err(|error| bad(key_file, format!("contains no PEM private key: {error}")))?;
     let certified = CertifiedKey::from_der(chain, key, &provider());
-    certified.map(Arc::new).map_err(|error| bad(key_file, format!("is not the key of {}: {error}", certificate_file.display())))
+    certified.map(Arc::new).map_err(|error| {
+        bad(
+            key_file,
+            format!("is not the key of {}: {error}", certificate_file.display()),
+        )
+    })
 }
 
 fn provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
-/// Returns connections after a successful handshake. Handshakes run concurrently, so a slow one does not block the others.
+/// Returns connections after a successful handshake. Handshakes run concurrently, so a slow one
+/// does not block the others.
 pub(super) struct TlsListener {
     listener: TcpListener,
     acceptor: TlsAcceptor,
@@ -131,16 +158,25 @@ pub(super) struct TlsListener {
 }
 
 impl TlsListener {
-    pub(super) fn new(listener: TcpListener, certificate: Arc<ServerCertificate>) -> Result<Self, rustls::Error> {
+    pub(super) fn new(
+        listener: TcpListener,
+        certificate: Arc<ServerCertificate>,
+    ) -> Result<Self, rustls::Error> {
         let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(provider()))
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(certificate);
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Ok(Self { listener, acceptor: TlsAcceptor::from(Arc::new(config)), handshakes: JoinSet::new(), logged_at: None })
+        Ok(Self {
+            listener,
+            acceptor: TlsAcceptor::from(Arc::new(config)),
+            handshakes: JoinSet::new(),
+            logged_at: None,
+        })
     }
 
-    /// Counts and logs a failed handshake. The sender sees only a closed connection, so the log must contain the reason.
+    /// Counts and logs a failed handshake. The sender sees only a closed connection, so the log
+    /// must contain the reason.
     fn report_failure(&mut self, why: &str) {
         metrics::counter!("picket_gateway_tls_failures_total").increment(1);
         if self.logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
@@ -175,7 +211,11 @@ impl Listener for TlsListener {
     }
 }
 
-async fn handshake(acceptor: TlsAcceptor, stream: TcpStream, sender: SocketAddr) -> Result<(TlsStream<TcpStream>, SocketAddr), String> {
+async fn handshake(
+    acceptor: TlsAcceptor,
+    stream: TcpStream,
+    sender: SocketAddr,
+) -> Result<(TlsStream<TcpStream>, SocketAddr), String> {
     match tokio::time::timeout(HANDSHAKE_DEADLINE, acceptor.accept(stream)).await {
         Ok(Ok(stream)) => Ok((stream, sender)),
         Ok(Err(error)) => Err(format!("{sender}: {error}{}", hint(&error))),
@@ -185,10 +225,16 @@ async fn handshake(acceptor: TlsAcceptor, stream: TcpStream, sender: SocketAddr)
 
 /// Returns a hint about the sender's settings, if the error indicates what is wrong.
 fn hint(error: &std::io::Error) -> &'static str {
-    match error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>()) {
-        Some(rustls::Error::InvalidMessage(_)) => " (the sender does not use TLS: its endpoint must begin with https://)",
+    match error
+        .get_ref()
+        .and_then(|error| error.downcast_ref::<rustls::Error>())
+    {
+        Some(rustls::Error::InvalidMessage(_)) => {
+            " (the sender does not use TLS: its endpoint must begin with https://)"
+        }
         Some(rustls::Error::AlertReceived(_)) => {
-            " (the sender does not trust the certificate: give it the CA, and an address that the certificate names)"
+            " (the sender does not trust the certificate: give it the CA, and an address that the \
+             certificate names)"
         }
         _ => "",
     }

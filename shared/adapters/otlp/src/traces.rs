@@ -35,12 +35,19 @@ pub fn normalise_traces(
     batches.finish()
 }
 
-fn normalise(sent: &OtlpSpan, resource: &Resource, received_at: Timestamp) -> Result<Span, &'static str> {
+fn normalise(
+    sent: &OtlpSpan,
+    resource: &Resource,
+    received_at: Timestamp,
+) -> Result<Span, &'static str> {
     let zero = |id: &[u8]| id.iter().all(|byte| *byte == 0);
     if sent.trace_id.len() != 16 || zero(&sent.trace_id) {
         return Err("bad_trace_id");
     }
-    if sent.span_id.len() != 8 || zero(&sent.span_id) || !(sent.parent_span_id.is_empty() || sent.parent_span_id.len() == 8) {
+    if sent.span_id.len() != 8
+        || zero(&sent.span_id)
+        || !(sent.parent_span_id.is_empty() || sent.parent_span_id.len() == 8)
+    {
         return Err("bad_span_id");
     }
     let end = timestamp(sent.end_time_unix_nano, received_at);
@@ -54,12 +61,19 @@ fn normalise(sent: &OtlpSpan, resource: &Resource, received_at: Timestamp) -> Re
         resource: resource.clone(),
         trace_id: hex::encode(&sent.trace_id),
         span_id: hex::encode(&sent.span_id),
-        parent_span_id: if zero(&sent.parent_span_id) { String::new() } else { hex::encode(&sent.parent_span_id) },
+        parent_span_id: if zero(&sent.parent_span_id) {
+            String::new()
+        } else {
+            hex::encode(&sent.parent_span_id)
+        },
         name: sanitize(&sent.name, NAME_BYTES_MAX),
         kind: kind(sent.kind),
         start,
         end,
-        error: sent.status.as_ref().is_some_and(|status| status.code == StatusCode::Error as i32),
+        error: sent
+            .status
+            .as_ref()
+            .is_some_and(|status| status.code == StatusCode::Error as i32),
         peer_service: attributes.remove("peer.service"),
         attributes,
     })

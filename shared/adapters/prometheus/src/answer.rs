@@ -6,7 +6,8 @@ use picket_core::time::Timestamp;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// The maximum number of series per response. No measure has this many in a cluster that a single observer can read.
+/// The maximum number of series per response. No measure has this many in a cluster that a single
+/// observer can read.
 pub(super) const SERIES_MAX: usize = 100_000;
 /// The maximum length of server text that is quoted in an error.
 const QUOTE_BYTES_MAX: usize = 300;
@@ -28,7 +29,8 @@ struct Data {
     result: Vec<RawSeries>,
 }
 
-/// An element of a vector has `value`, and one of a matrix has `values`. Native histograms have neither and yield no points.
+/// An element of a vector has `value`, and one of a matrix has `values`. Native histograms have
+/// neither and yield no points.
 #[derive(Deserialize)]
 struct RawSeries {
     metric: BTreeMap<String, String>,
@@ -48,10 +50,15 @@ pub(super) fn series(reply: &Reply) -> PortResult<Vec<Series>> {
     if !(200..300).contains(&reply.status) {
         return Err(failure(reply));
     }
-    let answer: Success = serde_json::from_slice(&reply.body)
-        .map_err(|error| refused(format!("the response is not a query API result ({error}); check prometheus_url")))?;
+    let answer: Success = serde_json::from_slice(&reply.body).map_err(|error| {
+        refused(format!(
+            "the response is not a query API result ({error}); check prometheus_url"
+        ))
+    })?;
     if answer.data.result.len() > SERIES_MAX {
-        return Err(refused(format!("the response has more than {SERIES_MAX} series")));
+        return Err(refused(format!(
+            "the response has more than {SERIES_MAX} series"
+        )));
     }
     answer.data.result.into_iter().map(parse_series).collect()
 }
@@ -59,27 +66,54 @@ pub(super) fn series(reply: &Reply) -> PortResult<Vec<Series>> {
 fn parse_series(sent: RawSeries) -> PortResult<Series> {
     let point = |(at_s, value): (f64, String)| match value.parse::<f64>() {
         Ok(value) => Ok((Timestamp((at_s * 1_000.0).round() as i64), value)),
-        Err(_) => Err(refused(format!("`{}` in the response is not a number", truncate(&value)))),
+        Err(_) => Err(refused(format!(
+            "`{}` in the response is not a number",
+            truncate(&value)
+        ))),
     };
-    let points = sent.value.into_iter().chain(sent.values).map(point).collect::<PortResult<_>>()?;
-    Ok(Series { labels: sent.metric, points })
+    let points = sent
+        .value
+        .into_iter()
+        .chain(sent.values)
+        .map(point)
+        .collect::<PortResult<_>>()?;
+    Ok(Series {
+        labels: sent.metric,
+        points,
+    })
 }
 
 fn failure(reply: &Reply) -> PortError {
     let body: Failure = serde_json::from_slice(&reply.body).unwrap_or_default();
     let status = reply.status;
     match status {
-        _ if body.error_type == "timeout" => PortError::Timeout { what: SERVER.to_owned() },
-        300..=399 => refused(format!("it answers with a redirect (status {status}), perhaps to a sign-in page; check prometheus_url")),
-        401 | 403 => refused(format!("it does not accept the credentials (status {status}); check prometheus_token_file")),
-        404 | 405 => refused(format!("there is no query API at this address (status {status}); check prometheus_url")),
-        408 | 429 | 500..=599 => PortError::Unavailable { what: SERVER.to_owned(), why: describe(status, &body) },
+        _ if body.error_type == "timeout" => PortError::Timeout {
+            what: SERVER.to_owned(),
+        },
+        300..=399 => refused(format!(
+            "it answers with a redirect (status {status}), perhaps to a sign-in page; check \
+             prometheus_url"
+        )),
+        401 | 403 => refused(format!(
+            "it does not accept the credentials (status {status}); check prometheus_token_file"
+        )),
+        404 | 405 => refused(format!(
+            "there is no query API at this address (status {status}); check prometheus_url"
+        )),
+        408 | 429 | 500..=599 => PortError::Unavailable {
+            what: SERVER.to_owned(),
+            why: describe(status, &body),
+        },
         _ => refused(describe(status, &body)),
     }
 }
 
 fn describe(status: u16, body: &Failure) -> String {
-    if body.error.is_empty() { format!("status {status}") } else { format!("status {status}, {}", truncate(&body.error)) }
+    if body.error.is_empty() {
+        format!("status {status}")
+    } else {
+        format!("status {status}, {}", truncate(&body.error))
+    }
 }
 
 fn truncate(text: &str) -> &str {

@@ -14,11 +14,16 @@ const PAUSE_MS: u64 = 5_000;
 /// Maximum pause after repeated failures.
 const PAUSE_MAX_MS: u64 = 300_000;
 
-/// Reads the Prometheus server of `cluster` through the transport from `connect`, and publishes its measures and the samples of the series
-/// in `samples` on `bus`. Never returns. After a failure, it tries again with increasing pauses, and logs only the first of consecutive
-/// failures.
-pub async fn follow<T, F, B>(cluster: Cluster, connect: impl Fn() -> F + Send, samples: Vec<&'static str>, bus: B, clock: RunClock)
-where
+/// Reads the Prometheus server of `cluster` through the transport from `connect`, and publishes its
+/// measures and the samples of the series in `samples` on `bus`. Never returns. After a failure, it
+/// tries again with increasing pauses, and logs only the first of consecutive failures.
+pub async fn follow<T, F, B>(
+    cluster: Cluster,
+    connect: impl Fn() -> F + Send,
+    samples: Vec<&'static str>,
+    bus: B,
+    clock: RunClock,
+) where
     T: Transport,
     F: Future<Output = PortResult<T>> + Send,
     B: Bus,
@@ -31,7 +36,12 @@ where
             Err(error) => tokio::time::sleep(backoff.after(&error)).await,
         }
     };
-    let follower = Follower::new(Prometheus::new(transport), bus, cluster.name.as_str().into(), &cluster.prometheus_matchers);
+    let follower = Follower::new(
+        Prometheus::new(transport),
+        bus,
+        cluster.name.as_str().into(),
+        &cluster.prometheus_matchers,
+    );
     let mut follower = follower.with_samples(samples);
     loop {
         let pause = match follower.step(clock.now()).await {
@@ -57,13 +67,19 @@ impl RetryState {
             tracing::warn!(%error, "cannot read from Prometheus; retrying");
         }
         self.failures = self.failures.saturating_add(1);
-        let backoff = Backoff { first_ms: PAUSE_MS, max_ms: PAUSE_MAX_MS };
+        let backoff = Backoff {
+            first_ms: PAUSE_MS,
+            max_ms: PAUSE_MAX_MS,
+        };
         backoff.delay(self.failures, rand::random())
     }
 
     fn end(&mut self) {
         if self.failures > 0 {
-            tracing::info!(failures = self.failures, "reading from Prometheus has resumed");
+            tracing::info!(
+                failures = self.failures,
+                "reading from Prometheus has resumed"
+            );
         }
         self.failures = 0;
     }
@@ -77,8 +93,19 @@ mod tests {
 
     #[tokio::test]
     async fn keeps_running_with_invalid_settings() {
-        let connect = || std::future::ready(HttpTransport::new(&Cluster { prometheus_url: "prometheus".to_owned(), ..Cluster::default() }));
-        let task = tokio::spawn(follow(Cluster::default(), connect, Vec::new(), InMemoryBus::default(), RunClock::real()));
+        let connect = || {
+            std::future::ready(HttpTransport::new(&Cluster {
+                prometheus_url: "prometheus".to_owned(),
+                ..Cluster::default()
+            }))
+        };
+        let task = tokio::spawn(follow(
+            Cluster::default(),
+            connect,
+            Vec::new(),
+            InMemoryBus::default(),
+            RunClock::real(),
+        ));
         tokio::task::yield_now().await;
         assert!(!task.is_finished());
         task.abort();

@@ -1,4 +1,5 @@
-//! Polls one server. It first reads the recent history, so that baselines are available immediately, and then each new interval.
+//! Polls one server. It first reads the recent history, so that baselines are available
+//! immediately, and then each new interval.
 
 use super::request_sources::RequestSources;
 use super::server::{Prometheus, Range, Transport};
@@ -17,7 +18,8 @@ use std::time::Duration;
 const SETTLED_MS: i64 = 5_000;
 /// The maximum number of past intervals to read at startup.
 const HISTORY_INTERVALS: i64 = 60;
-/// The bus keeps telemetry for an hour, so older points would expire before a restarted agent reads them.
+/// The bus keeps telemetry for an hour, so older points would expire before a restarted agent reads
+/// them.
 const HISTORY_MAX_MS: i64 = 3_600_000;
 /// The maximum number of intervals per query.
 const READ_INTERVALS: i64 = 20;
@@ -49,7 +51,17 @@ impl<T: Transport, B: Bus> Follower<T, B> {
     pub fn new(server: Prometheus<T>, bus: B, cluster: ClusterName, matchers: &str) -> Self {
         let matchers = matchers.trim().trim_end_matches(',').to_owned();
         let (sources, waiting) = (RequestSources::default(), VecDeque::new());
-        Self { server, bus, cluster, matchers, samples: Vec::new(), survey: None, sources, read_until: None, waiting }
+        Self {
+            server,
+            bus,
+            cluster,
+            matchers,
+            samples: Vec::new(),
+            survey: None,
+            sources,
+            read_until: None,
+            waiting,
+        }
     }
 
     /// Also publishes the raw samples of these series, in the same form as remote write.
@@ -59,10 +71,12 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         self
     }
 
-    /// Publishes the next interval, and queries the server first if none is pending. Returns the pause until the next step.
+    /// Publishes the next interval, and queries the server first if none is pending. Returns the
+    /// pause until the next step.
     ///
     /// # Errors
-    /// Returns an error if the server or the bus is unavailable. The next step resumes at the same point without losing data.
+    /// Returns an error if the server or the bus is unavailable. The next step resumes at the same
+    /// point without losing data.
     pub async fn step(&mut self, now: Timestamp) -> PortResult<Duration> {
         if self.waiting.is_empty() {
             self.read(now).await?;
@@ -71,18 +85,28 @@ impl<T: Transport, B: Bus> Follower<T, B> {
             self.publish(*at, batches).await?;
             self.waiting.pop_front();
         }
-        Ok(if self.waiting.is_empty() { self.until_next(now) } else { HISTORY_PACE })
+        Ok(if self.waiting.is_empty() {
+            self.until_next(now)
+        } else {
+            HISTORY_PACE
+        })
     }
 
     async fn publish(&self, at: Timestamp, batches: &[SignalBatch]) -> PortResult<()> {
         for (number, batch) in batches.iter().enumerate() {
-            let key = format!("prometheus {} {} {at} {number}", self.cluster, batch.namespace);
+            let key = format!(
+                "prometheus {} {} {at} {number}",
+                self.cluster, batch.namespace
+            );
             self.bus.publish(batch, &Digest::of(key.as_bytes())).await?;
         }
-        self.bus.put(&self.topic(), at.0.to_string().into_bytes()).await
+        self.bus
+            .put(&self.topic(), at.0.to_string().into_bytes())
+            .await
     }
 
-    /// Returns the topic that stores the last published time. The follower resumes there after a restart.
+    /// Returns the topic that stores the last published time. The follower resumes there after a
+    /// restart.
     fn topic(&self) -> String {
         format!("prometheus.{}", clean_token(self.cluster.as_str()))
     }
@@ -90,27 +114,44 @@ impl<T: Transport, B: Bus> Follower<T, B> {
     async fn published_until(&self) -> PortResult<Option<Timestamp>> {
         let topic = self.topic();
         let values = self.bus.latest(&topic, 0).await?;
-        let entry = values.into_iter().find(|entry| entry.topic == topic).and_then(|entry| String::from_utf8(entry.value).ok());
+        let entry = values
+            .into_iter()
+            .find(|entry| entry.topic == topic)
+            .and_then(|entry| String::from_utf8(entry.value).ok());
         Ok(entry.and_then(|text| text.parse().ok()).map(Timestamp))
     }
 
     /// The shortest interval of all measures; the others are multiples of it, or nearly so.
     fn interval_ms(&self) -> i64 {
         let present = self.survey.iter().flat_map(|survey| &survey.present);
-        present.map(|present| present.interval_ms).min().unwrap_or(1_000)
+        present
+            .map(|present| present.interval_ms)
+            .min()
+            .unwrap_or(1_000)
     }
 
     fn until_next(&self, now: Timestamp) -> Duration {
         let interval_ms = self.interval_ms();
-        let is_behind = self.read_until.is_some_and(|until| now.since_ms(until) >= interval_ms + SETTLED_MS);
+        let is_behind = self
+            .read_until
+            .is_some_and(|until| now.since_ms(until) >= interval_ms + SETTLED_MS);
         let wait_ms = interval_ms - now.plus_ms(-SETTLED_MS).0.rem_euclid(interval_ms);
-        if is_behind { HISTORY_PACE } else { Duration::from_millis(wait_ms.unsigned_abs()) }
+        if is_behind {
+            HISTORY_PACE
+        } else {
+            Duration::from_millis(wait_ms.unsigned_abs())
+        }
     }
 
     async fn read(&mut self, now: Timestamp) -> PortResult<()> {
         let settled = now.plus_ms(-SETTLED_MS);
-        if self.survey.as_ref().is_none_or(|survey| survey.valid_until <= now) {
-            self.survey = Some(Survey::new(&self.server, &self.matchers, &self.samples, settled).await?);
+        if self
+            .survey
+            .as_ref()
+            .is_none_or(|survey| survey.valid_until <= now)
+        {
+            self.survey =
+                Some(Survey::new(&self.server, &self.matchers, &self.samples, settled).await?);
         }
         let interval_ms = self.interval_ms();
         let oldest = settled.plus_ms(-(HISTORY_INTERVALS * interval_ms).min(HISTORY_MAX_MS));
@@ -118,12 +159,23 @@ impl<T: Transport, B: Bus> Follower<T, B> {
             Some(until) => until,
             None => self.published_until().await?.unwrap_or(oldest),
         };
-        // If the clock was set back, reading continues from the new time instead of waiting for the old one.
-        let from = if from > now { settled } else { from.max(oldest) };
-        let until = floor(settled.min(from.plus_ms(READ_INTERVALS * interval_ms)), interval_ms);
+        // If the clock was set back, reading continues from the new time instead of waiting for the
+        // old one.
+        let from = if from > now {
+            settled
+        } else {
+            from.max(oldest)
+        };
+        let until = floor(
+            settled.min(from.plus_ms(READ_INTERVALS * interval_ms)),
+            interval_ms,
+        );
         if until > from {
             let points = self.points(from, until).await?;
-            self.waiting = points.into_iter().map(|(at, points)| (at, self.batches(points))).collect();
+            self.waiting = points
+                .into_iter()
+                .map(|(at, points)| (at, self.batches(points)))
+                .collect();
             self.read_until = Some(until);
         } else {
             self.read_until = Some(from);
@@ -131,22 +183,47 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         Ok(())
     }
 
-    /// Returns the points of all measures after `from` and up to `until`, by time. A failing measure is skipped until the next survey, so that it does not block the others.
-    async fn points(&mut self, from: Timestamp, until: Timestamp) -> PortResult<BTreeMap<Timestamp, Vec<MetricPoint>>> {
+    /// Returns the points of all measures after `from` and up to `until`, by time. A failing
+    /// measure is skipped until the next survey, so that it does not block the others.
+    async fn points(
+        &mut self,
+        from: Timestamp,
+        until: Timestamp,
+    ) -> PortResult<BTreeMap<Timestamp, Vec<MetricPoint>>> {
         let mut points: BTreeMap<Timestamp, Vec<MetricPoint>> = BTreeMap::new();
-        let Some(survey) = &mut self.survey else { return Ok(points) };
+        let Some(survey) = &mut self.survey else {
+            return Ok(points);
+        };
         let mut failures = Vec::new();
         let (mut answered, mut slow) = (0, 0);
-        for AvailableMeasure { measure, interval_ms, has_failed } in &mut survey.present {
+        for AvailableMeasure {
+            measure,
+            interval_ms,
+            has_failed,
+        } in &mut survey.present
+        {
             let step_ms = *interval_ms;
-            let range = Range { first: floor(from, step_ms).plus_ms(step_ms), last: floor(until, step_ms), step_ms };
+            let range = Range {
+                first: floor(from, step_ms).plus_ms(step_ms),
+                last: floor(until, step_ms),
+                step_ms,
+            };
             if *has_failed || range.first > range.last {
                 continue;
             }
-            match self.server.query_range(&measure.query(step_ms, &self.matchers), range).await {
+            match self
+                .server
+                .query_range(&measure.query(step_ms, &self.matchers), range)
+                .await
+            {
                 Ok(series) => {
                     answered += 1;
-                    for point in (PointConverter { cluster: &self.cluster, sources: &mut self.sources }).points(measure, series) {
+                    for point in (PointConverter {
+                        cluster: &self.cluster,
+                        sources: &mut self.sources,
+                    })
+                    .points(measure, series)
+                    {
                         points.entry(point.at).or_default().push(point);
                     }
                 }
@@ -161,7 +238,9 @@ impl<T: Transport, B: Bus> Follower<T, B> {
                 break;
             }
         }
-        let Some((name, error)) = failures.first() else { return Ok(points) };
+        let Some((name, error)) = failures.first() else {
+            return Ok(points);
+        };
         if answered == 0 || slow >= TIMEOUTS_MAX {
             // The server is failing, not an individual measure.
             if answered == 0 {
@@ -175,7 +254,9 @@ impl<T: Transport, B: Bus> Follower<T, B> {
 
     fn batches(&self, points: Vec<MetricPoint>) -> Vec<SignalBatch> {
         let mut batches = Batches::new(&self.cluster);
-        points.into_iter().for_each(|point| batches.push(SignalKind::Metrics, Signal::Metric(point)));
+        points
+            .into_iter()
+            .for_each(|point| batches.push(SignalKind::Metrics, Signal::Metric(point)));
         batches.finish().0
     }
 }

@@ -5,7 +5,8 @@ use picket_core::time::Timestamp;
 
 /// Returns `None` if the `+Inf` bucket is missing.
 ///
-/// Counts that are summed over senders with different bounds can decrease from one bucket to the next. They are made monotonic, as in `histogram_quantile`.
+/// Counts that are summed over senders with different bounds can decrease from one bucket to the
+/// next. They are made monotonic, as in `histogram_quantile`.
 pub(super) fn histogram(mut buckets: Vec<(f64, f64)>) -> Option<MetricValue> {
     buckets.retain(|(bound, count)| !bound.is_nan() && count.is_finite() && *count >= 0.0);
     buckets.sort_by(|a, b| a.0.total_cmp(&b.0).then(b.1.total_cmp(&a.1)));
@@ -25,7 +26,14 @@ pub(super) fn histogram(mut buckets: Vec<(f64, f64)>) -> Option<MetricValue> {
     buckets.pop();
     let bounds = buckets.into_iter().map(|(bound, _)| bound).collect();
     // The start time is unknown. So is the sum, which no component reads.
-    Some(MetricValue::Histogram { bounds, counts, sum: 0.0, count: total, temporality: Temporality::Cumulative, start: Timestamp(0) })
+    Some(MetricValue::Histogram {
+        bounds,
+        counts,
+        sum: 0.0,
+        count: total,
+        temporality: Temporality::Cumulative,
+        start: Timestamp(0),
+    })
 }
 
 #[cfg(test)]
@@ -34,7 +42,12 @@ mod tests {
 
     fn of(buckets: &[(f64, f64)]) -> Option<(Vec<f64>, Vec<u64>, u64)> {
         match histogram(buckets.to_vec())? {
-            MetricValue::Histogram { bounds, counts, count, .. } => Some((bounds, counts, count)),
+            MetricValue::Histogram {
+                bounds,
+                counts,
+                count,
+                ..
+            } => Some((bounds, counts, count)),
             _ => None,
         }
     }

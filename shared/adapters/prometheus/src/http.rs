@@ -22,7 +22,9 @@ pub struct HttpTransport {
 impl std::fmt::Debug for HttpTransport {
     /// Omits the credentials.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("HttpTransport").field("address", &self.address).finish_non_exhaustive()
+        f.debug_struct("HttpTransport")
+            .field("address", &self.address)
+            .finish_non_exhaustive()
     }
 }
 
@@ -30,19 +32,26 @@ impl HttpTransport {
     /// Creates a transport for the cluster's configured server, without connecting.
     ///
     /// # Errors
-    /// Returns `Refused` if the URL or the token file is invalid, or if the token would be sent unencrypted.
+    /// Returns `Refused` if the URL or the token file is invalid, or if the token would be sent
+    /// unencrypted.
     pub fn new(cluster: &Cluster) -> PortResult<Self> {
         let refused = |key: &str, why: String| PortError::refused(SERVER, format!("{key}: {why}"));
         let wrong = |why: String| refused("prometheus_url", why);
         // Errors never quote the URL, because it may contain a password.
-        let mut url = reqwest::Url::parse(cluster.prometheus_url.trim()).map_err(|error| wrong(format!("invalid URL ({error})")))?;
+        let mut url = reqwest::Url::parse(cluster.prometheus_url.trim())
+            .map_err(|error| wrong(format!("invalid URL ({error})")))?;
         if !matches!(url.scheme(), "http" | "https") || !url.has_host() {
-            return Err(wrong("it must begin with http:// or https:// and name a host".to_owned()));
+            return Err(wrong(
+                "it must begin with http:// or https:// and name a host".to_owned(),
+            ));
         }
         if url.query().is_some() || url.fragment().is_some() {
-            return Err(wrong("it must end with the server's path, without `?` and `#`".to_owned()));
+            return Err(wrong(
+                "it must end with the server's path, without `?` and `#`".to_owned(),
+            ));
         }
-        let user = (!url.username().is_empty()).then(|| (decoded(url.username()), url.password().map(decoded)));
+        let user = (!url.username().is_empty())
+            .then(|| (decoded(url.username()), url.password().map(decoded)));
         // Both calls fail only for URLs without a host.
         _ = url.set_username("");
         _ = url.set_password(None);
@@ -50,32 +59,61 @@ impl HttpTransport {
         let token = match cluster.prometheus_token_file.as_str() {
             "" => None,
             _ if user.is_some() => {
-                return Err(wrong("it contains a user name, but prometheus_token_file is also set: only one can be sent".to_owned()));
+                return Err(wrong(
+                    "it contains a user name, but prometheus_token_file is also set: only one can \
+                     be sent"
+                        .to_owned(),
+                ));
             }
-            _ if url.scheme() != "https" && !is_local => return Err(wrong("refusing to send the token unencrypted; use https".to_owned())),
-            file => Some(TokenFile::open(file).map_err(|error| refused("prometheus_token_file", error.to_string()))?),
+            _ if url.scheme() != "https" && !is_local => {
+                return Err(wrong(
+                    "refusing to send the token unencrypted; use https".to_owned(),
+                ));
+            }
+            file => Some(
+                TokenFile::open(file)
+                    .map_err(|error| refused("prometheus_token_file", error.to_string()))?,
+            ),
         };
-        let builder = picket_http::client_for(&url).connect_timeout(CONNECT_TIMEOUT).timeout(DEADLINE);
+        let builder = picket_http::client_for(&url)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(DEADLINE);
         let http = builder.build().map_err(|error| wrong(error.to_string()))?;
-        Ok(Self { http, address: url.as_str().trim_end_matches('/').to_owned(), user, token })
+        Ok(Self {
+            http,
+            address: url.as_str().trim_end_matches('/').to_owned(),
+            user,
+            token,
+        })
     }
 }
 
 impl Transport for HttpTransport {
     async fn get(&self, path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
-        let mut request = self.http.get(format!("{}{path}", self.address)).query(parameters);
+        let mut request = self
+            .http
+            .get(format!("{}{path}", self.address))
+            .query(parameters);
         if let Some((user, password)) = &self.user {
             request = request.basic_auth(user, password.as_ref());
         }
         if let Some(token) = &self.token {
             request = request.bearer_auth(token.current());
         }
-        let response = picket_http::send(request, RESPONSE_BYTES_MAX).await.map_err(failed)?;
+        let response = picket_http::send(request, RESPONSE_BYTES_MAX)
+            .await
+            .map_err(failed)?;
         if response.is_truncated {
-            let why = format!("the response is longer than {} MiB", RESPONSE_BYTES_MAX >> 20);
+            let why = format!(
+                "the response is longer than {} MiB",
+                RESPONSE_BYTES_MAX >> 20
+            );
             return Err(PortError::refused(SERVER, why));
         }
-        Ok(Reply { status: response.status, body: response.body })
+        Ok(Reply {
+            status: response.status,
+            body: response.body,
+        })
     }
 }
 
@@ -84,7 +122,10 @@ fn failed(error: reqwest::Error) -> PortError {
     if error.is_timeout() && !error.is_connect() {
         return PortError::Timeout { what };
     }
-    PortError::Unavailable { what, why: picket_http::describe(error) }
+    PortError::Unavailable {
+        what,
+        why: picket_http::describe(error),
+    }
 }
 
 /// Percent-decodes the text. Returns it unchanged if the result is not valid UTF-8.
@@ -92,7 +133,10 @@ fn decoded(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let Some((first, after)) = rest.split_first() {
-        let escaped = (*first == b'%').then(|| after.get(..2)).flatten().and_then(|digits| hex::decode(digits).ok());
+        let escaped = (*first == b'%')
+            .then(|| after.get(..2))
+            .flatten()
+            .and_then(|digits| hex::decode(digits).ok());
         if let Some(escaped) = escaped {
             bytes.extend(escaped);
             rest = &after[2..];

@@ -1,6 +1,7 @@
 //! Reads a cluster's existing Prometheus server and publishes the metrics that detection uses.
 //!
-//! Thanos, Mimir and VictoriaMetrics serve the same API. Missing or stale series are never reported as zero.
+//! Thanos, Mimir and VictoriaMetrics serve the same API. Missing or stale series are never reported
+//! as zero.
 
 mod answer;
 mod follow;

@@ -1,6 +1,9 @@
-//! Defines the queries that turn the metrics of exporters and proxies into the measures that detection uses.
+//! Defines the queries that turn the metrics of exporters and proxies into the measures that
+//! detection uses.
 //!
-//! Queries aggregate on the server, to one series per container or, for requests, per pod, status class, callee and bucket. This removes duplicates from Prometheus pairs, kubelets that are scraped twice, and replicated exporters. `signals` reads the remaining labels.
+//! Queries aggregate on the server, to one series per container or, for requests, per pod, status
+//! class, callee and bucket. This removes duplicates from Prometheus pairs, kubelets that are
+//! scraped twice, and replicated exporters. `signals` reads the remaining labels.
 
 /// How the series of a measure are read.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -33,57 +36,128 @@ impl Measure {
     }
 }
 
-/// Adds `matchers` to every selector. Every selector in `query` must have braces, and nothing else may.
+/// Adds `matchers` to every selector. Every selector in `query` must have braces, and nothing else
+/// may.
 pub(super) fn with_matchers(query: &str, matchers: &str) -> String {
-    if matchers.is_empty() { query.to_owned() } else { query.replace('{', &format!("{{{matchers}, ")) }
+    if matchers.is_empty() {
+        query.to_owned()
+    } else {
+        query.replace('{', &format!("{{{matchers}, "))
+    }
 }
 
-/// The labels that identify a container in kube-state-metrics. They have the prefix `exported_` if `honor_labels` is off.
-const CONTAINER: &str = "namespace, pod, container, exported_namespace, exported_pod, exported_container";
+/// The labels that identify a container in kube-state-metrics. They have the prefix `exported_` if
+/// `honor_labels` is off.
+const CONTAINER: &str =
+    "namespace, pod, container, exported_namespace, exported_pod, exported_container";
 /// Excludes cAdvisor's series for whole pods and for the pause container.
 const CONTAINERS: &str = r#"{container!="", container!="POD"}"#;
 
 /// Returns a measure for the raw samples of a series, deduplicated across Prometheus replicas.
 pub(super) fn sampled(source: &'static str) -> Measure {
-    Measure { source, name: source, unit: "", kind: Kind::Sample, query: format!("max without (prometheus_replica) ({source}{{}})") }
+    Measure {
+        source,
+        name: source,
+        unit: "",
+        kind: Kind::Sample,
+        query: format!("max without (prometheus_replica) ({source}{{}})"),
+    }
 }
 
-/// Returns all measures. If several count the same requests of a pod, the first one wins, so application metrics come before proxy metrics.
+/// Returns all measures. If several count the same requests of a pod, the first one wins, so
+/// application metrics come before proxy metrics.
 pub(super) fn measures() -> Vec<Measure> {
-    let gauge = |source, name, unit, query| Measure { source, name, unit, kind: Kind::Gauge, query };
-    let deployment = |metric: &str| format!("max by (namespace, exported_namespace, deployment) ({metric}{{}})");
+    let gauge = |source, name, unit, query| Measure {
+        source,
+        name,
+        unit,
+        kind: Kind::Gauge,
+        query,
+    };
+    let deployment =
+        |metric: &str| format!("max by (namespace, exported_namespace, deployment) ({metric}{{}})");
     let mut all = vec![
-        gauge("kube_deployment_spec_replicas", "k8s.deployment.desired", "{pod}", deployment("kube_deployment_spec_replicas")),
+        gauge(
+            "kube_deployment_spec_replicas",
+            "k8s.deployment.desired",
+            "{pod}",
+            deployment("kube_deployment_spec_replicas"),
+        ),
         gauge(
             "kube_deployment_status_replicas_available",
             "k8s.deployment.available",
             "{pod}",
             deployment("kube_deployment_status_replicas_available"),
         ),
-        gauge("kube_pod_container_status_restarts_total", "k8s.container.restarts", "{restart}", restarts()),
-        gauge("kube_pod_container_status_ready", "k8s.container.ready", "", ready()),
+        gauge(
+            "kube_pod_container_status_restarts_total",
+            "k8s.container.restarts",
+            "{restart}",
+            restarts(),
+        ),
+        gauge(
+            "kube_pod_container_status_ready",
+            "k8s.container.ready",
+            "",
+            ready(),
+        ),
         gauge(
             "container_memory_working_set_bytes",
             "container.memory.working_set",
             "By",
-            // cAdvisor sets its own timestamps, so Prometheus does not mark the series of a removed container as stale.
-            format!("max by (namespace, pod, container, node) (last_over_time(container_memory_working_set_bytes{CONTAINERS}[$fresh]))"),
+            // cAdvisor sets its own timestamps, so Prometheus does not mark the series of a removed
+            // container as stale.
+            format!(
+                "max by (namespace, pod, container, node) \
+                 (last_over_time(container_memory_working_set_bytes{CONTAINERS}[$fresh]))"
+            ),
         ),
         gauge(
             "container_cpu_usage_seconds_total",
             "container.cpu.usage",
             "{cpu}",
-            format!("max by (namespace, pod, container) (rate(container_cpu_usage_seconds_total{CONTAINERS}[$window]))"),
+            format!(
+                "max by (namespace, pod, container) \
+                 (rate(container_cpu_usage_seconds_total{CONTAINERS}[$window]))"
+            ),
         ),
-        gauge("kubelet_volume_stats_available_bytes", "k8s.volume.available", "By", volume("kubelet_volume_stats_available_bytes")),
-        gauge("kubelet_volume_stats_capacity_bytes", "k8s.volume.capacity", "By", volume("kubelet_volume_stats_capacity_bytes")),
+        gauge(
+            "kubelet_volume_stats_available_bytes",
+            "k8s.volume.available",
+            "By",
+            volume("kubelet_volume_stats_available_bytes"),
+        ),
+        gauge(
+            "kubelet_volume_stats_capacity_bytes",
+            "k8s.volume.capacity",
+            "By",
+            volume("kubelet_volume_stats_capacity_bytes"),
+        ),
     ];
     for (resource, unit, limit, request) in [
-        ("memory", "By", "k8s.container.memory_limit", "k8s.container.memory_request"),
-        ("cpu", "{cpu}", "k8s.container.cpu_limit", "k8s.container.cpu_request"),
+        (
+            "memory",
+            "By",
+            "k8s.container.memory_limit",
+            "k8s.container.memory_request",
+        ),
+        (
+            "cpu",
+            "{cpu}",
+            "k8s.container.cpu_limit",
+            "k8s.container.cpu_request",
+        ),
     ] {
-        for (source, name) in [("kube_pod_container_resource_limits", limit), ("kube_pod_container_resource_requests", request)] {
-            all.push(gauge(source, name, unit, of_containers(&format!(r#"{source}{{resource="{resource}"}}"#))));
+        for (source, name) in [
+            ("kube_pod_container_resource_limits", limit),
+            ("kube_pod_container_resource_requests", request),
+        ] {
+            all.push(gauge(
+                source,
+                name,
+                unit,
+                of_containers(&format!(r#"{source}{{resource="{resource}"}}"#)),
+            ));
         }
     }
     all.extend(requests_served());
@@ -98,36 +172,44 @@ fn of_containers(selector: &str) -> String {
 /// Returns the query for restarts, with a reason label on OOM-killed containers.
 fn restarts() -> String {
     let restarts = of_containers("kube_pod_container_status_restarts_total{}");
-    let killed = of_containers(r#"kube_pod_container_status_last_terminated_reason{reason="OOMKilled"}"#);
+    let killed =
+        of_containers(r#"kube_pod_container_status_last_terminated_reason{reason="OOMKilled"}"#);
     format!(
-        "label_replace({restarts} and on ({CONTAINER}) ({killed} == 1), \"last_terminated_reason\", \"OOMKilled\", \"\", \"\") \
-         or on ({CONTAINER}) {restarts}"
+        "label_replace({restarts} and on ({CONTAINER}) ({killed} == 1), \
+         \"last_terminated_reason\", \"OOMKilled\", \"\", \"\") or on ({CONTAINER}) {restarts}"
     )
 }
 
 /// Returns the query for readiness, with a reason label on containers in a crash loop.
 fn ready() -> String {
-    let looping = of_containers(r#"kube_pod_container_status_waiting_reason{reason="CrashLoopBackOff"}"#);
+    let looping =
+        of_containers(r#"kube_pod_container_status_waiting_reason{reason="CrashLoopBackOff"}"#);
     format!(
-        "label_replace(0 * ({looping} == 1), \"waiting_reason\", \"CrashLoopBackOff\", \"\", \"\") \
-         or on ({CONTAINER}) {}",
+        "label_replace(0 * ({looping} == 1), \"waiting_reason\", \"CrashLoopBackOff\", \"\", \
+         \"\") or on ({CONTAINER}) {}",
         of_containers("kube_pod_container_status_ready{}")
     )
 }
 
-/// Joins a volume metric with the pods that use the volume, because the kubelet reports only the claim.
+/// Joins a volume metric with the pods that use the volume, because the kubelet reports only the
+/// claim.
 fn volume(metric: &str) -> String {
-    let used =
-        copy_labels("kube_pod_spec_volumes_persistentvolumeclaims_info{}", &[("namespace", "exported_namespace"), ("pod", "exported_pod")]);
+    let used = copy_labels(
+        "kube_pod_spec_volumes_persistentvolumeclaims_info{}",
+        &[("namespace", "exported_namespace"), ("pod", "exported_pod")],
+    );
     format!(
-        "max by (namespace, persistentvolumeclaim) ({metric}{{}}) * on (namespace, persistentvolumeclaim) group_right () \
-         max by (namespace, persistentvolumeclaim, pod) ({used})"
+        "max by (namespace, persistentvolumeclaim) ({metric}{{}}) * on (namespace, \
+         persistentvolumeclaim) group_right () max by (namespace, persistentvolumeclaim, pod) \
+         ({used})"
     )
 }
 
 /// Copies the non-empty labels in `labels`, given as (to, from).
 fn copy_labels(query: &str, labels: &[(&str, &str)]) -> String {
-    labels.iter().fold(query.to_owned(), |query, (to, from)| format!(r#"label_replace({query}, "{to}", "$1", "{from}", "(.+)")"#))
+    labels.iter().fold(query.to_owned(), |query, (to, from)| {
+        format!(r#"label_replace({query}, "{to}", "$1", "{from}", "(.+)")"#)
+    })
 }
 
 /// Describes a histogram of request durations and its labels.
@@ -147,16 +229,36 @@ struct RequestHistogram {
 
 impl RequestHistogram {
     fn measure(&self, name: &'static str, by: &str) -> Measure {
-        let Self { family, matchers, kept, .. } = self;
-        let sum = format!("sum by ({kept}, le) (max without (prometheus_replica) ({family}_bucket{{{matchers}}}))");
-        let query = format!("sum by ({by}, class, le) ({})", copy_labels(&with_class(sum, self.statuses), self.copies));
-        Measure { source: self.source, name, unit: self.unit, kind: Kind::Histogram, query }
+        let Self {
+            family,
+            matchers,
+            kept,
+            ..
+        } = self;
+        let sum = format!(
+            "sum by ({kept}, le) (max without (prometheus_replica) \
+             ({family}_bucket{{{matchers}}}))"
+        );
+        let query = format!(
+            "sum by ({by}, class, le) ({})",
+            copy_labels(&with_class(sum, self.statuses), self.copies)
+        );
+        Measure {
+            source: self.source,
+            name,
+            unit: self.unit,
+            kind: Kind::Histogram,
+            query,
+        }
     }
 }
 
-/// Sets `class` to the first digit of the status. This reduces the number of series and is enough to recognize failures.
+/// Sets `class` to the first digit of the status. This reduces the number of series and is enough
+/// to recognize failures.
 fn with_class(query: String, statuses: &[&str]) -> String {
-    statuses.iter().fold(query, |query, status| format!(r#"label_replace({query}, "class", "$1", "{status}", "([1-5]).*")"#))
+    statuses.iter().fold(query, |query, status| {
+        format!(r#"label_replace({query}, "class", "$1", "{status}", "([1-5]).*")"#)
+    })
 }
 
 /// Returns the measures for incoming requests, counted by the pods or their sidecar proxies.
@@ -185,7 +287,13 @@ fn requests_served() -> Vec<Measure> {
             &["http_status_code"],
             "namespace, pod, http_status_code",
         ),
-        own("http_server_requests_seconds", "http_server_requests_seconds_count", "s", &["status"], "namespace, pod, status"),
+        own(
+            "http_server_requests_seconds",
+            "http_server_requests_seconds_count",
+            "s",
+            &["status"],
+            "namespace, pod, status",
+        ),
         own(
             "http_request_duration_seconds",
             "http_request_duration_seconds_count",
@@ -193,7 +301,13 @@ fn requests_served() -> Vec<Measure> {
             &["code", "status", "status_code"],
             "namespace, pod, code, status, status_code",
         ),
-        own("coredns_dns_request_duration_seconds", "coredns_dns_request_duration_seconds_count", "s", &[], "namespace, pod"),
+        own(
+            "coredns_dns_request_duration_seconds",
+            "coredns_dns_request_duration_seconds_count",
+            "s",
+            &[],
+            "namespace, pod",
+        ),
         RequestHistogram {
             family: "istio_request_duration_milliseconds",
             source: "istio_request_duration_milliseconds_count",
@@ -213,7 +327,9 @@ fn requests_served() -> Vec<Measure> {
             kept: "namespace, pod, status_code",
         },
     ];
-    all.iter().map(|requests| requests.measure("http.server.request.duration", "namespace, pod")).collect()
+    all.iter()
+        .map(|requests| requests.measure("http.server.request.duration", "namespace, pod"))
+        .collect()
 }
 
 /// Returns the measures for outgoing requests, counted by proxies and ingress controllers.
@@ -226,8 +342,12 @@ fn calls_made() -> Vec<Measure> {
             // Calls to external or unknown destinations have no service.
             matchers: r#"reporter="source", pod!="", destination_service_namespace!~"|unknown""#,
             statuses: &["response_code"],
-            copies: &[("peer", "destination_service_name"), ("peer_namespace", "destination_service_namespace")],
-            kept: "namespace, pod, response_code, destination_service_name, destination_service_namespace",
+            copies: &[
+                ("peer", "destination_service_name"),
+                ("peer_namespace", "destination_service_namespace"),
+            ],
+            kept: "namespace, pod, response_code, destination_service_name, \
+                   destination_service_namespace",
         },
         RequestHistogram {
             family: "response_latency_ms",
@@ -252,24 +372,39 @@ fn calls_made() -> Vec<Measure> {
                 ("namespace", "controller_namespace"),
                 ("pod", "controller_pod"),
             ],
-            kept: "controller_namespace, controller_pod, namespace, exported_namespace, service, exported_service, status",
+            kept: "controller_namespace, controller_pod, namespace, exported_namespace, service, \
+                   exported_service, status",
         },
     ];
     let by = "namespace, pod, peer, peer_namespace";
-    let mut measures: Vec<_> = all.iter().map(|requests| requests.measure("http.client.request.duration", by)).collect();
+    let mut measures: Vec<_> = all
+        .iter()
+        .map(|requests| requests.measure("http.client.request.duration", by))
+        .collect();
     measures.push(traefik());
     measures
 }
 
-/// Traefik names an Ingress backend `NAMESPACE-SERVICE-PORT@kubernetes`, and the names may contain dashes themselves. The query matches this against the known Services and drops ambiguous matches. The port may be a two-word name such as `http-web`.
+/// Traefik names an Ingress backend `NAMESPACE-SERVICE-PORT@kubernetes`, and the names may contain
+/// dashes themselves. The query matches this against the known Services and drops ambiguous
+/// matches. The port may be a two-word name such as `http-web`.
 ///
-/// An `IngressRoute` uses the same form only for routes with several Services. Other routes end with a hash.
+/// An `IngressRoute` uses the same form only for routes with several Services. Other routes end
+/// with a hash.
 fn traefik() -> Measure {
-    let family = r#"traefik_service_request_duration_seconds_bucket{protocol!="websocket", pod!=""}"#;
-    let calls = format!("sum by (namespace, pod, code, service, exported_service, le) (max without (prometheus_replica) ({family}))");
+    let family =
+        r#"traefik_service_request_duration_seconds_bucket{protocol!="websocket", pod!=""}"#;
+    let calls = format!(
+        "sum by (namespace, pod, code, service, exported_service, le) (max without \
+         (prometheus_replica) ({family}))"
+    );
     let calls = with_class(calls, &["code"]);
-    let names =
-        [("peer", "service"), ("peer", "exported_service"), ("peer_namespace", "namespace"), ("peer_namespace", "exported_namespace")];
+    let names = [
+        ("peer", "service"),
+        ("peer", "exported_service"),
+        ("peer_namespace", "namespace"),
+        ("peer_namespace", "exported_namespace"),
+    ];
     let services = format!(
         r#"max by (route, peer, peer_namespace) (label_join({}, "route", "-", "peer_namespace", "peer"))"#,
         copy_labels("kube_service_info{}", &names)
@@ -282,8 +417,8 @@ fn traefik() -> Measure {
         format!("{routed} * on (route) group_left (peer, peer_namespace) {services}")
     };
     let query = format!(
-        "sum by (namespace, pod, peer, peer_namespace, class, le) \
-         ({} or on (namespace, pod, code, service, exported_service, le) {})",
+        "sum by (namespace, pod, peer, peer_namespace, class, le) ({} or on (namespace, pod, \
+         code, service, exported_service, le) {})",
         routed("[^-]+"),
         routed("[^-]+-[^-]+")
     );
@@ -304,8 +439,15 @@ mod tests {
     fn matchers_reach_every_selector() {
         for measure in measures() {
             let query = measure.query(30_000, r#"cluster="east""#);
-            assert_eq!(query.matches('{').count(), query.matches(r#"{cluster="east", "#).count(), "{query}");
-            assert!(!query.contains("$window") && !query.contains("$fresh"), "{query}");
+            assert_eq!(
+                query.matches('{').count(),
+                query.matches(r#"{cluster="east", "#).count(),
+                "{query}"
+            );
+            assert!(
+                !query.contains("$window") && !query.contains("$fresh"),
+                "{query}"
+            );
         }
     }
 }

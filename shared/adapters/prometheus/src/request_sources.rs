@@ -8,7 +8,8 @@ const PODS_MAX: usize = 50_000;
 /// A pod may switch to another source after this long without a point from its current one.
 const STALE_AFTER_MS: i64 = 600_000;
 
-/// The requests of a pod behind a proxy appear in two series. The choice between them must be stable, because switching would look like a counter reset.
+/// The requests of a pod behind a proxy appear in two series. The choice between them must be
+/// stable, because switching would look like a counter reset.
 #[derive(Debug, Default)]
 pub(super) struct RequestSources {
     /// By namespace, pod and measure.
@@ -16,8 +17,16 @@ pub(super) struct RequestSources {
 }
 
 impl RequestSources {
-    /// Returns whether `source` is selected for this measure of the pod. The first source seen is selected.
-    pub fn select(&mut self, source: &'static str, namespace: &str, pod: &str, name: &'static str, at: Timestamp) -> bool {
+    /// Returns whether `source` is selected for this measure of the pod. The first source seen is
+    /// selected.
+    pub fn select(
+        &mut self,
+        source: &'static str,
+        namespace: &str,
+        pod: &str,
+        name: &'static str,
+        at: Timestamp,
+    ) -> bool {
         let key = (namespace.to_owned(), pod.to_owned(), name);
         if let Some((known, last)) = self.known.get_mut(&key) {
             if *known != source && at.since_ms(*last) < STALE_AFTER_MS {
@@ -27,7 +36,8 @@ impl RequestSources {
             return true;
         }
         if self.known.len() >= PODS_MAX {
-            self.known.retain(|_, (_, last)| at.since_ms(*last) < STALE_AFTER_MS);
+            self.known
+                .retain(|_, (_, last)| at.since_ms(*last) < STALE_AFTER_MS);
         }
         let has_room = self.known.len() < PODS_MAX;
         if has_room {
@@ -44,7 +54,15 @@ mod tests {
     #[test]
     fn keeps_source_until_it_goes_stale() {
         let mut sources = RequestSources::default();
-        let mut ask = |source, at_s: i64| sources.select(source, "shop", "cart-1", "http.server.request.duration", Timestamp(at_s * 1_000));
+        let mut ask = |source, at_s: i64| {
+            sources.select(
+                source,
+                "shop",
+                "cart-1",
+                "http.server.request.duration",
+                Timestamp(at_s * 1_000),
+            )
+        };
         assert!(ask("app", 0));
         assert!(!ask("proxy", 0));
         assert!(ask("app", 30));

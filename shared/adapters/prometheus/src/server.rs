@@ -16,10 +16,17 @@ pub struct Reply {
     pub body: Vec<u8>,
 }
 
-/// Sends requests to a server, directly or through a proxy such as the service proxy of the Kubernetes API server.
+/// Sends requests to a server, directly or through a proxy such as the service proxy of the
+/// Kubernetes API server.
 pub trait Transport: Send + Sync {
-    /// Sends a GET request for `path`, such as `/api/v1/query`, relative to the server's base URL. Implementations MUST enforce a deadline and a limit on the body size. Any HTTP status is a reply; a failed connection is an error.
-    fn get(&self, path: &str, parameters: &[(&str, String)]) -> impl Future<Output = PortResult<Reply>> + Send;
+    /// Sends a GET request for `path`, such as `/api/v1/query`, relative to the server's base URL.
+    /// Implementations MUST enforce a deadline and a limit on the body size. Any HTTP status is a
+    /// reply; a failed connection is an error.
+    fn get(
+        &self,
+        path: &str,
+        parameters: &[(&str, String)],
+    ) -> impl Future<Output = PortResult<Reply>> + Send;
 }
 
 /// The times at which a query is evaluated.
@@ -46,7 +53,8 @@ impl<T: Transport> Prometheus<T> {
     /// Evaluates `query` at one time, by default the server's current time.
     ///
     /// # Errors
-    /// Returns `Unavailable` or `Timeout` if the server is down, busy or slow, and `Refused` if a retry would not help.
+    /// Returns `Unavailable` or `Timeout` if the server is down, busy or slow, and `Refused` if a
+    /// retry would not help.
     pub async fn at(&self, query: &str, at: Option<Timestamp>) -> PortResult<Vec<Series>> {
         let mut parameters = vec![("query", query.to_owned())];
         parameters.extend(at.map(|at| ("time", at.to_string())));
@@ -58,32 +66,49 @@ impl<T: Transport> Prometheus<T> {
     /// # Errors
     /// Same as [`Self::at`].
     pub async fn query_range(&self, query: &str, range: Range) -> PortResult<Vec<Series>> {
-        let Range { first, last, step_ms } = range;
+        let Range {
+            first,
+            last,
+            step_ms,
+        } = range;
         let parameters = vec![
             ("query", query.to_owned()),
             ("start", first.to_string()),
             ("end", last.to_string()),
             ("step", Timestamp(step_ms).to_string()),
-            // Older samples have already been read. Servers that ignore this parameter repeat a sample for five minutes.
+            // Older samples have already been read. Servers that ignore this parameter repeat a
+            // sample for five minutes.
             ("lookback_delta", Timestamp(step_ms * 3 / 2).to_string()),
         ];
         self.send_query("/api/v1/query_range", parameters).await
     }
 
-    /// Seconds since the newest sample of any target; `None` when no target has had one in the last minutes.
+    /// Seconds since the newest sample of any target; `None` when no target has had one in the last
+    /// minutes.
     ///
     /// # Errors
     /// Same as [`Self::at`].
     pub async fn newest_sample_age_s(&self) -> PortResult<Option<f64>> {
         let answer = self.at("time() - max(timestamp(up))", None).await?;
-        Ok(answer.first().and_then(|series| series.points.first()).map(|(_, age_s)| *age_s))
+        Ok(answer
+            .first()
+            .and_then(|series| series.points.first())
+            .map(|(_, age_s)| *age_s))
     }
 
-    async fn send_query(&self, path: &str, mut parameters: Vec<(&str, String)>) -> PortResult<Vec<Series>> {
+    async fn send_query(
+        &self,
+        path: &str,
+        mut parameters: Vec<(&str, String)>,
+    ) -> PortResult<Vec<Series>> {
         // Requests one series more than the maximum, so that a truncated result can be detected.
         parameters.push(("limit", (SERIES_MAX + 1).to_string()));
         let begun = Instant::now();
-        let answer = self.transport.get(path, &parameters).await.and_then(|reply| series(&reply));
+        let answer = self
+            .transport
+            .get(path, &parameters)
+            .await
+            .and_then(|reply| series(&reply));
         let outcome = match &answer {
             Ok(_) => "answered",
             Err(PortError::Timeout { .. }) => "timed_out",
@@ -91,7 +116,8 @@ impl<T: Transport> Prometheus<T> {
             Err(_) => "unavailable",
         };
         metrics::counter!("picket_prometheus_queries_total", "outcome" => outcome).increment(1);
-        metrics::histogram!("picket_prometheus_query_seconds").record(begun.elapsed().as_secs_f64());
+        metrics::histogram!("picket_prometheus_query_seconds")
+            .record(begun.elapsed().as_secs_f64());
         answer
     }
 }

@@ -34,18 +34,35 @@ pub(super) struct Survey {
 
 impl Survey {
     /// Sends one query for each source series of the measures and for each of `samples`.
-    pub async fn new<T: Transport>(server: &Prometheus<T>, matchers: &str, samples: &[&'static str], at: Timestamp) -> PortResult<Self> {
+    pub async fn new<T: Transport>(
+        server: &Prometheus<T>,
+        matchers: &str,
+        samples: &[&'static str],
+        at: Timestamp,
+    ) -> PortResult<Self> {
         require_one_cluster(server, matchers, at).await?;
         let mut intervals: BTreeMap<&str, Option<i64>> = BTreeMap::new();
         let mut refused = None;
         let mut valid_ms = VALID_MS;
-        let table: Vec<_> = measures().into_iter().chain(samples.iter().map(|source| sampled(source))).collect();
+        let table: Vec<_> = measures()
+            .into_iter()
+            .chain(samples.iter().map(|source| sampled(source)))
+            .collect();
         for measure in &table {
             if intervals.contains_key(measure.source) {
                 continue;
             }
-            let per_window = match server.at(&with_matchers(&per_window(measure.source), matchers), Some(at)).await {
-                Ok(answer) => answer.first().and_then(|series| series.points.first()).map(|(_, count)| *count),
+            let per_window = match server
+                .at(
+                    &with_matchers(&per_window(measure.source), matchers),
+                    Some(at),
+                )
+                .await
+            {
+                Ok(answer) => answer
+                    .first()
+                    .and_then(|series| series.points.first())
+                    .map(|(_, count)| *count),
                 Err(error @ PortError::Refused { .. }) => {
                     refused.get_or_insert(error);
                     None
@@ -59,20 +76,32 @@ impl Survey {
         }
         let found = |measure: Measure| {
             let interval_ms = intervals.get(measure.source).copied().flatten()?;
-            Some(AvailableMeasure { measure, interval_ms, has_failed: false })
+            Some(AvailableMeasure {
+                measure,
+                interval_ms,
+                has_failed: false,
+            })
         };
         let present: Vec<_> = table.into_iter().filter_map(found).collect();
         if present.is_empty() {
-            let what = format!("any series of kube-state-metrics, cAdvisor or requests in {SERVER}");
+            let what =
+                format!("any series of kube-state-metrics, cAdvisor or requests in {SERVER}");
             return Err(refused.unwrap_or(PortError::NotFound { what }));
         }
-        Ok(Self { present, valid_until: at.plus_ms(valid_ms) })
+        Ok(Self {
+            present,
+            valid_until: at.plus_ms(valid_ms),
+        })
     }
 }
 
-/// Returns a query for the number of samples in five minutes: the 10th percentile among the series that existed throughout, or 0 if all are newer.
+/// Returns a query for the number of samples in five minutes: the 10th percentile among the series
+/// that existed throughout, or 0 if all are newer.
 fn per_window(source: &str) -> String {
-    format!("quantile(0.1, count_over_time({source}{{}}[5m]) and {source}{{}} offset 5m) or 0 * count({source}{{}})")
+    format!(
+        "quantile(0.1, count_over_time({source}{{}}[5m]) and {source}{{}} offset 5m) or 0 * \
+         count({source}{{}})"
+    )
 }
 
 fn interval_ms(per_window: f64) -> i64 {
@@ -81,20 +110,37 @@ fn interval_ms(per_window: f64) -> i64 {
     }
     // The tolerance allows for one sample more or less in the window.
     let least_s = 0.9 * 300.0 / per_window;
-    let interval_s = INTERVALS_S.into_iter().find(|interval_s| *interval_s >= least_s).unwrap_or(300.0);
+    let interval_s = INTERVALS_S
+        .into_iter()
+        .find(|interval_s| *interval_s >= least_s)
+        .unwrap_or(300.0);
     (interval_s * 1_000.0) as i64
 }
 
-/// Fails if the label `cluster` has several values, because workloads with the same name in different clusters would be merged.
-async fn require_one_cluster<T: Transport>(server: &Prometheus<T>, matchers: &str, at: Timestamp) -> PortResult<()> {
-    let answer = server.at(&with_matchers("count by (cluster) (kube_node_info{})", matchers), Some(at)).await?;
+/// Fails if the label `cluster` has several values, because workloads with the same name in
+/// different clusters would be merged.
+async fn require_one_cluster<T: Transport>(
+    server: &Prometheus<T>,
+    matchers: &str,
+    at: Timestamp,
+) -> PortResult<()> {
+    let answer = server
+        .at(
+            &with_matchers("count by (cluster) (kube_node_info{})", matchers),
+            Some(at),
+        )
+        .await?;
     if answer.len() < 2 {
         return Ok(());
     }
-    let names = answer.iter().filter_map(|series| series.labels.get("cluster")).map(String::as_str);
+    let names = answer
+        .iter()
+        .filter_map(|series| series.labels.get("cluster"))
+        .map(String::as_str);
     let named: Vec<_> = names.take(CLUSTERS_NAMED).collect();
     let why = format!(
-        "it holds series of {} clusters ({}, …): set prometheus_matchers to choose one, such as cluster=\"{}\"",
+        "it holds series of {} clusters ({}, …): set prometheus_matchers to choose one, such as \
+         cluster=\"{}\"",
         answer.len(),
         named.join(", "),
         named.first().unwrap_or(&"NAME")
@@ -108,9 +154,17 @@ mod tests {
 
     #[test]
     fn rounds_interval_up() {
-        for (per_window, interval_s) in
-            [(20.0, 15), (21.0, 15), (10.0, 30), (9.0, 30), (7.5, 60), (5.0, 60), (150.0, 5), (1.0, 300), (0.0, 30)]
-        {
+        for (per_window, interval_s) in [
+            (20.0, 15),
+            (21.0, 15),
+            (10.0, 30),
+            (9.0, 30),
+            (7.5, 60),
+            (5.0, 60),
+            (150.0, 5),
+            (1.0, 300),
+            (0.0, 30),
+        ] {
             assert_eq!(interval_ms(per_window), interval_s * 1_000, "{per_window}");
         }
     }

@@ -1,7 +1,10 @@
 //! A connection that is opened on demand and discarded after a failure.
 
 use ::redis::aio::MultiplexedConnection;
-use ::redis::{AsyncConnectionConfig, Client, ClientTlsConfig, Cmd, ErrorKind, IntoConnectionInfo as _, ServerErrorKind, TlsCertificates};
+use ::redis::{
+    AsyncConnectionConfig, Client, ClientTlsConfig, Cmd, ErrorKind, IntoConnectionInfo as _,
+    ServerErrorKind, TlsCertificates,
+};
 use picket_adapters::outer_lock::Access;
 use picket_core::ports::PortError;
 use std::time::Duration;
@@ -25,7 +28,9 @@ pub(super) struct Connection {
 impl Connection {
     /// Connects on the first call.
     pub(super) fn new(url: &str, access: &Access, timeout: Duration) -> Result<Self, RedisError> {
-        let failed = |error: ::redis::RedisError| RedisError { why: error.to_string() };
+        let failed = |error: ::redis::RedisError| RedisError {
+            why: error.to_string(),
+        };
         let mut info = url.into_connection_info().map_err(failed)?;
         if let Some((username, password)) = &access.account {
             let mut settings = info.redis_settings().clone().set_password(password);
@@ -37,15 +42,34 @@ impl Connection {
         let name = info.addr().to_string();
         let with_tls = url.starts_with("rediss://");
         if !with_tls && (access.ca_pem.is_some() || access.identity_pem.is_some()) {
-            return Err(RedisError { why: "certificates are only used with a rediss:// address".to_owned() });
+            return Err(RedisError {
+                why: "certificates are only used with a rediss:// address".to_owned(),
+            });
         }
         let client = if with_tls {
-            let client_tls = access.identity_pem.clone().map(|(client_cert, client_key)| ClientTlsConfig { client_cert, client_key });
-            Client::build_with_tls(info, TlsCertificates { client_tls, root_cert: access.ca_pem.clone() })
+            let client_tls = access
+                .identity_pem
+                .clone()
+                .map(|(client_cert, client_key)| ClientTlsConfig {
+                    client_cert,
+                    client_key,
+                });
+            Client::build_with_tls(
+                info,
+                TlsCertificates {
+                    client_tls,
+                    root_cert: access.ca_pem.clone(),
+                },
+            )
         } else {
             Client::open(info)
         };
-        Ok(Self { client: client.map_err(failed)?, name, open: Mutex::default(), timeout })
+        Ok(Self {
+            client: client.map_err(failed)?,
+            name,
+            open: Mutex::default(),
+            timeout,
+        })
     }
 
     pub(super) fn name(&self) -> &str {
@@ -54,12 +78,15 @@ impl Connection {
 
     /// Runs a command, which must be idempotent.
     pub(super) async fn call(&self, command: &Cmd) -> Result<i64, PortError> {
-        if let Ok(answer) = tokio::time::timeout(self.timeout, self.call_with_retry(command)).await {
+        if let Ok(answer) = tokio::time::timeout(self.timeout, self.call_with_retry(command)).await
+        {
             answer.map_err(|error| self.error(&error))
         } else {
             // The connection may hang permanently, so the next call opens a new one.
             *self.open.lock().await = None;
-            Err(PortError::Timeout { what: format!("redis at {}", self.name) })
+            Err(PortError::Timeout {
+                what: format!("redis at {}", self.name),
+            })
         }
     }
 
@@ -75,7 +102,10 @@ impl Connection {
     async fn attempt(&self, command: &Cmd) -> ::redis::RedisResult<i64> {
         let mut connection = self.connection().await?;
         let answer = command.query_async(&mut connection).await;
-        if answer.as_ref().is_err_and(::redis::RedisError::is_unrecoverable_error) {
+        if answer
+            .as_ref()
+            .is_err_and(::redis::RedisError::is_unrecoverable_error)
+        {
             *self.open.lock().await = None;
         }
         answer
@@ -87,8 +117,13 @@ impl Connection {
             return Ok(connection.clone());
         }
         // `call` applies one timeout to the whole operation.
-        let config = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
-        let connection = self.client.get_multiplexed_async_connection_with_config(&config).await?;
+        let config = AsyncConnectionConfig::new()
+            .set_connection_timeout(None)
+            .set_response_timeout(None);
+        let connection = self
+            .client
+            .get_multiplexed_async_connection_with_config(&config)
+            .await?;
         *open = Some(connection.clone());
         Ok(connection)
     }
@@ -98,7 +133,8 @@ impl Connection {
         let what = format!("redis at {}", self.name);
         let why = error.to_string();
         match error.kind() {
-            ErrorKind::Io | ErrorKind::Server(BusyLoading | ClusterDown | MasterDown | ReadOnly | TryAgain) => {
+            ErrorKind::Io
+            | ErrorKind::Server(BusyLoading | ClusterDown | MasterDown | ReadOnly | TryAgain) => {
                 PortError::Unavailable { what, why }
             }
             _ => PortError::refused(what, why),

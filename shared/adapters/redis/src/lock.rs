@@ -1,4 +1,5 @@
-//! Stores one key per scope with the holder's name and a TTL. Every change runs as a script that checks the holder first.
+//! Stores one key per scope with the holder's name and a TTL. Every change runs as a script that
+//! checks the holder first.
 
 use super::connection::{Connection, RedisError};
 use picket_adapters::outer_lock::{Access, ExpiryTracker, LockSettings, scope_key, stopwatch};
@@ -18,7 +19,8 @@ const RENEW: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.
 return 0";
 
 /// Deletes the key if the holder matches.
-const RELEASE: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end
+const RELEASE: &str =
+    "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end
 return 0";
 
 struct Inner {
@@ -27,7 +29,9 @@ struct Inner {
     key_prefix: String,
 }
 
-/// An [`OuterLock`] on one Redis server. Like most Redis locks, it runs `SET key holder PX ttl` if the key is free. It has no fencing value, because a counter in Redis would be lost together with the lock.
+/// An [`OuterLock`] on one Redis server. Like most Redis locks, it runs `SET key holder PX ttl` if
+/// the key is free. It has no fencing value, because a counter in Redis would be lost together with
+/// the lock.
 #[derive(Clone)]
 pub struct RedisLock {
     inner: Arc<Inner>,
@@ -35,34 +39,63 @@ pub struct RedisLock {
 
 impl fmt::Debug for RedisLock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RedisLock").field("server", &self.inner.connection.name()).finish_non_exhaustive()
+        f.debug_struct("RedisLock")
+            .field("server", &self.inner.connection.name())
+            .finish_non_exhaustive()
     }
 }
 
 impl RedisLock {
-    /// Creates a lock at `redis://HOST:PORT/DATABASE` (`rediss://` for TLS). Connects on the first call.
+    /// Creates a lock at `redis://HOST:PORT/DATABASE` (`rediss://` for TLS). Connects on the first
+    /// call.
     ///
     /// # Errors
     /// Returns an error if the address or a certificate is invalid.
     pub fn new(url: &str, access: &Access, settings: LockSettings) -> Result<Self, RedisError> {
         let connection = Connection::new(url, access, settings.call_timeout)?;
         let expiry = ExpiryTracker::new(stopwatch(), settings.drift);
-        Ok(Self { inner: Arc::new(Inner { connection, expiry, key_prefix: settings.key_prefix }) })
+        Ok(Self {
+            inner: Arc::new(Inner {
+                connection,
+                expiry,
+                key_prefix: settings.key_prefix,
+            }),
+        })
     }
 
     /// Passes names as arguments, so that they cannot inject code into the script.
-    async fn run(&self, script: &str, scope: &Scope, holder: &str, ttl_ms: Option<u64>) -> PortResult<bool> {
+    async fn run(
+        &self,
+        script: &str,
+        scope: &Scope,
+        holder: &str,
+        ttl_ms: Option<u64>,
+    ) -> PortResult<bool> {
         let mut command = ::redis::cmd("EVAL");
-        command.arg(script).arg(1).arg(scope_key(&self.inner.key_prefix, scope)).arg(holder);
+        command
+            .arg(script)
+            .arg(1)
+            .arg(scope_key(&self.inner.key_prefix, scope))
+            .arg(holder);
         if let Some(ttl_ms) = ttl_ms {
             // A time to live of 0 is an error in Redis.
             command.arg(ttl_ms.max(1));
         }
-        self.inner.connection.call(&command).await.map(|answer| answer == 1)
+        self.inner
+            .connection
+            .call(&command)
+            .await
+            .map(|answer| answer == 1)
     }
 
     /// Runs the script to acquire or renew, and updates the local expiry time.
-    async fn acquire_or_renew(&self, script: &str, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<bool> {
+    async fn acquire_or_renew(
+        &self,
+        script: &str,
+        scope: &Scope,
+        holder: &str,
+        ttl_ms: u64,
+    ) -> PortResult<bool> {
         let expiry = &self.inner.expiry;
         let sent_ms = expiry.begin_request(scope, holder, ttl_ms);
         let held = self.run(script, scope, holder, Some(ttl_ms)).await?;
@@ -76,8 +109,16 @@ impl RedisLock {
 }
 
 impl OuterLock for RedisLock {
-    async fn acquire(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<Option<OuterGrant>> {
-        Ok(self.acquire_or_renew(ACQUIRE, scope, holder, ttl_ms).await?.then_some(OuterGrant { fence: None }))
+    async fn acquire(
+        &self,
+        scope: &Scope,
+        holder: &str,
+        ttl_ms: u64,
+    ) -> PortResult<Option<OuterGrant>> {
+        Ok(self
+            .acquire_or_renew(ACQUIRE, scope, holder, ttl_ms)
+            .await?
+            .then_some(OuterGrant { fence: None }))
     }
 
     async fn renew(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<bool> {

@@ -16,7 +16,20 @@ const REDIS: ServerProgram = ServerProgram {
     arguments: |folder, ports| {
         let folder = folder.to_string_lossy().into_owned();
         let port = ports[0].to_string();
-        ["--port", &port, "--bind", "127.0.0.1", "--dir", &folder, "--save", "", "--appendonly", "no"].map(str::to_owned).into()
+        [
+            "--port",
+            &port,
+            "--bind",
+            "127.0.0.1",
+            "--dir",
+            &folder,
+            "--save",
+            "",
+            "--appendonly",
+            "no",
+        ]
+        .map(str::to_owned)
+        .into()
     },
 };
 
@@ -25,7 +38,10 @@ fn url(port: u16) -> String {
 }
 
 fn settings() -> LockSettings {
-    LockSettings { call_timeout: Duration::from_secs(10), ..LockSettings::default() }
+    LockSettings {
+        call_timeout: Duration::from_secs(10),
+        ..LockSettings::default()
+    }
 }
 
 fn lock(port: u16, access: &Access) -> RedisLock {
@@ -40,7 +56,10 @@ async fn command(port: u16, words: &[&str]) -> ::redis::RedisResult<::redis::Val
 }
 
 async fn server() -> ServerChild {
-    ServerChild::start(&REDIS, &[], async |ports| command(ports[0], &["PING"]).await.is_ok()).await
+    ServerChild::start(&REDIS, &[], async |ports| {
+        command(ports[0], &["PING"]).await.is_ok()
+    })
+    .await
 }
 
 struct Fixture(ServerChild);
@@ -57,7 +76,9 @@ impl LockFixture for Fixture {
     }
 
     async fn revoke(&self, scope: &Scope) {
-        command(self.0.port(0), &["DEL", &scope_key("picket/locks", scope)]).await.unwrap();
+        command(self.0.port(0), &["DEL", &scope_key("picket/locks", scope)])
+            .await
+            .unwrap();
     }
 
     async fn stop(&mut self) {
@@ -73,27 +94,47 @@ async fn conforms() {
 #[tokio::test(flavor = "multi_thread")]
 async fn is_exclusive_with_other_clients() {
     let server = server().await;
-    let (lock, scope) = (self::lock(server.port(0), &Access::default()), Scope::Cluster("east".into()));
+    let (lock, scope) = (
+        self::lock(server.port(0), &Access::default()),
+        Scope::Cluster("east".into()),
+    );
     let key = scope_key("picket/locks", &scope);
     let set = ["SET", &key, "deploy-17", "NX", "PX", "60000"];
     command(server.port(0), &set).await.unwrap();
     assert!(lock.acquire(&scope, "a", 1000).await.unwrap().is_none());
     command(server.port(0), &["DEL", &key]).await.unwrap();
     assert!(lock.acquire(&scope, "a", 60_000).await.unwrap().is_some());
-    assert_eq!(command(server.port(0), &set).await.unwrap(), ::redis::Value::Nil);
+    assert_eq!(
+        command(server.port(0), &set).await.unwrap(),
+        ::redis::Value::Nil
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reconnects_and_reports_dead_server() {
     let mut server = server().await;
-    let (lock, scope) = (self::lock(server.port(0), &Access::default()), Scope::Cluster("east".into()));
-    lock.acquire(&scope, "a", 60_000).await.unwrap().expect("free");
+    let (lock, scope) = (
+        self::lock(server.port(0), &Access::default()),
+        Scope::Cluster("east".into()),
+    );
+    lock.acquire(&scope, "a", 60_000)
+        .await
+        .unwrap()
+        .expect("free");
     // Only the connection is killed, so the next call succeeds on a new one.
-    command(server.port(0), &["CLIENT", "KILL", "TYPE", "normal"]).await.unwrap();
+    command(server.port(0), &["CLIENT", "KILL", "TYPE", "normal"])
+        .await
+        .unwrap();
     assert!(lock.renew(&scope, "a", 60_000).await.unwrap());
     server.kill();
-    assert!(matches!(lock.renew(&scope, "a", 60_000).await, Err(PortError::Unavailable { .. })));
-    assert!(lock.remaining_ms(&scope, "a") > 0, "the lock has not expired yet");
+    assert!(matches!(
+        lock.renew(&scope, "a", 60_000).await,
+        Err(PortError::Unavailable { .. })
+    ));
+    assert!(
+        lock.remaining_ms(&scope, "a") > 0,
+        "the lock has not expired yet"
+    );
     drop(server);
 }
 
@@ -102,12 +143,37 @@ async fn an_account_and_tls_are_used() {
     const SECURE: ServerProgram = ServerProgram {
         arguments: |folder, ports| {
             let file = |name: &str| folder.join(name).to_string_lossy().into_owned();
-            let (port, certificate, key, ca) = (ports[0].to_string(), file("server.pem"), file("server.key"), file("ca.pem"));
-            ["--port", "0", "--tls-port", &port, "--bind", "127.0.0.1", "--save", "", "--requirepass", "hush"]
-                .into_iter()
-                .chain(["--tls-cert-file", &certificate, "--tls-key-file", &key, "--tls-ca-cert-file", &ca, "--tls-auth-clients", "yes"])
-                .map(str::to_owned)
-                .collect()
+            let (port, certificate, key, ca) = (
+                ports[0].to_string(),
+                file("server.pem"),
+                file("server.key"),
+                file("ca.pem"),
+            );
+            [
+                "--port",
+                "0",
+                "--tls-port",
+                &port,
+                "--bind",
+                "127.0.0.1",
+                "--save",
+                "",
+                "--requirepass",
+                "hush",
+            ]
+            .into_iter()
+            .chain([
+                "--tls-cert-file",
+                &certificate,
+                "--tls-key-file",
+                &key,
+                "--tls-ca-cert-file",
+                &ca,
+                "--tls-auth-clients",
+                "yes",
+            ])
+            .map(str::to_owned)
+            .collect()
         },
         ..REDIS
     };
@@ -117,26 +183,55 @@ async fn an_account_and_tls_are_used() {
     let identity_pem = Some(pki.identity());
     let account = Some((String::new(), "hush".to_owned()));
     let secure = |port: u16, account, identity_pem| {
-        RedisLock::new(&format!("rediss://localhost:{port}/0"), &Access { account, ca_pem: ca_pem.clone(), identity_pem }, settings())
-            .unwrap()
+        RedisLock::new(
+            &format!("rediss://localhost:{port}/0"),
+            &Access {
+                account,
+                ca_pem: ca_pem.clone(),
+                identity_pem,
+            },
+            settings(),
+        )
+        .unwrap()
     };
     let scope = Scope::Cluster("east".into());
-    let ready = async |ports: &[u16]| secure(ports[0], account.clone(), identity_pem.clone()).release(&scope, "a").await.is_ok();
+    let ready = async |ports: &[u16]| {
+        secure(ports[0], account.clone(), identity_pem.clone())
+            .release(&scope, "a")
+            .await
+            .is_ok()
+    };
     let server = ServerChild::start(&SECURE, &pki.files(), ready).await;
     let lock = secure(server.port(0), account.clone(), identity_pem.clone());
     assert!(lock.acquire(&scope, "a", 60_000).await.unwrap().is_some());
-    let unknown = secure(server.port(0), None, identity_pem.clone()).acquire(&scope, "b", 60_000).await;
-    assert!(matches!(unknown, Err(PortError::Refused { .. })), "{unknown:?}");
+    let unknown = secure(server.port(0), None, identity_pem.clone())
+        .acquire(&scope, "b", 60_000)
+        .await;
+    assert!(
+        matches!(unknown, Err(PortError::Refused { .. })),
+        "{unknown:?}"
+    );
     let wrong = Some((String::new(), "guess".to_owned()));
-    let wrong = secure(server.port(0), wrong, identity_pem.clone()).acquire(&scope, "b", 60_000).await;
+    let wrong = secure(server.port(0), wrong, identity_pem.clone())
+        .acquire(&scope, "b", 60_000)
+        .await;
     assert!(matches!(wrong, Err(PortError::Refused { .. })), "{wrong:?}");
-    assert!(secure(server.port(0), account.clone(), None).acquire(&scope, "b", 60_000).await.is_err(), "a client certificate is required");
+    assert!(
+        secure(server.port(0), account.clone(), None)
+            .acquire(&scope, "b", 60_000)
+            .await
+            .is_err(),
+        "a client certificate is required"
+    );
 }
 
 #[test]
 fn rejects_invalid_settings() {
     assert!(RedisLock::new("nonsense", &Access::default(), settings()).is_err());
-    let access = Access { ca_pem: Some(b"x".to_vec()), ..Access::default() };
+    let access = Access {
+        ca_pem: Some(b"x".to_vec()),
+        ..Access::default()
+    };
     let error = RedisLock::new("redis://127.0.0.1:1/0", &access, settings()).unwrap_err();
     assert!(error.to_string().contains("rediss://"), "{error}");
 }

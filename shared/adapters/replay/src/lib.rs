@@ -1,4 +1,5 @@
-//! Replays recorded telemetry (NAB, PetShop, stored OTLP) to a gateway as OTLP requests, at the pace of a run clock.
+//! Replays recorded telemetry (NAB, PetShop, stored OTLP) to a gateway as OTLP requests, at the
+//! pace of a run clock.
 
 mod nab;
 mod open;
@@ -21,7 +22,10 @@ use std::path::{Path, PathBuf};
 pub enum ReplayError {
     /// A file cannot be read.
     #[error("{path}: {error}")]
-    Io { path: PathBuf, error: std::io::Error },
+    Io {
+        path: PathBuf,
+        error: std::io::Error,
+    },
     /// A line cannot be parsed.
     #[error("{path}, line {line}: {why}")]
     Malformed {
@@ -32,10 +36,15 @@ pub enum ReplayError {
     },
     /// No file has a supported format.
     #[error(
-        "{path} holds no recording: expected OTLP requests in JSON as the Collector's file exporter writes them, tables with the columns `timestamp` and `value`, or PetShop's `metrics.csv`, in a directory or packed as .tar.xz, .tar.gz or .tar"
+        "{path} holds no recording: expected OTLP requests in JSON as the Collector's file \
+         exporter writes them, tables with the columns `timestamp` and `value`, or PetShop's \
+         `metrics.csv`, in a directory or packed as .tar.xz, .tar.gz or .tar"
     )]
     Unknown { path: PathBuf },
-    #[error("{path} cannot be unpacked by `tar`: {why} (Debian, Ubuntu: `apt-get install tar xz-utils`)")]
+    #[error(
+        "{path} cannot be unpacked by `tar`: {why} (Debian, Ubuntu: `apt-get install tar \
+         xz-utils`)"
+    )]
     Unpack {
         path: PathBuf,
         /// The error output of `tar`.
@@ -47,5 +56,8 @@ pub enum ReplayError {
 }
 
 fn read(path: &Path) -> Result<String, ReplayError> {
-    picket_files::read_text(path).map_err(|error| ReplayError::Io { path: path.to_owned(), error })
+    picket_files::read_text(path).map_err(|error| ReplayError::Io {
+        path: path.to_owned(),
+        error,
+    })
 }

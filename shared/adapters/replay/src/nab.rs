@@ -1,4 +1,5 @@
-//! Reads tables with the columns `timestamp` and `value`, one file per series, in the format of the Numenta Anomaly Benchmark.
+//! Reads tables with the columns `timestamp` and `value`, one file per series, in the format of the
+//! Numenta Anomaly Benchmark.
 
 use super::ReplayError;
 use super::recording::Point;
@@ -20,23 +21,51 @@ pub(super) struct Columns {
 
 /// Finds the header row and the columns. Returns `None` if the table has another format.
 pub(super) fn columns(table: &Table) -> Option<Columns> {
-    let named = |(header, row): (usize, &Row)| Some(Columns { header, at: row.column("timestamp")?, value: row.column("value")? });
-    table.rows.iter().enumerate().take(ROWS_BEFORE_MAX + 1).find_map(named)
+    let named = |(header, row): (usize, &Row)| {
+        Some(Columns {
+            header,
+            at: row.column("timestamp")?,
+            value: row.column("value")?,
+        })
+    };
+    table
+        .rows
+        .iter()
+        .enumerate()
+        .take(ROWS_BEFORE_MAX + 1)
+        .find_map(named)
 }
 
-/// Returns the points of one file. The file name gives the service, and the folder name gives the namespace.
-pub(super) fn points(path: &Path, table: &Table, columns: Columns) -> Result<Vec<Point>, ReplayError> {
-    let name = |path: Option<&std::ffi::OsStr>| path.map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+/// Returns the points of one file. The file name gives the service, and the folder name gives the
+/// namespace.
+pub(super) fn points(
+    path: &Path,
+    table: &Table,
+    columns: Columns,
+) -> Result<Vec<Point>, ReplayError> {
+    let name = |path: Option<&std::ffi::OsStr>| {
+        path.map(|name| name.to_string_lossy().into_owned())
+            .unwrap_or_default()
+    };
     let service = name(path.file_stem());
     let namespace = name(path.parent().and_then(Path::file_name));
     let mut first_ms = None;
     let mut points = Vec::new();
     for row in &table.rows[columns.header + 1..] {
-        let malformed = |why: String| ReplayError::Malformed { path: path.to_owned(), line: row.line, why };
-        let (Some(at), Some(value)) = (row.cells.get(columns.at), row.cells.get(columns.value)) else {
+        let malformed = |why: String| ReplayError::Malformed {
+            path: path.to_owned(),
+            line: row.line,
+            why,
+        };
+        let (Some(at), Some(value)) = (row.cells.get(columns.at), row.cells.get(columns.value))
+        else {
             return Err(malformed("it has fewer cells than the header".to_owned()));
         };
-        let at = time(at.trim()).ok_or_else(|| malformed(format!("`{at}` is not a valid time: expected YYYY-MM-DD HH:MM:SS")))?;
+        let at = time(at.trim()).ok_or_else(|| {
+            malformed(format!(
+                "`{at}` is not a valid time: expected YYYY-MM-DD HH:MM:SS"
+            ))
+        })?;
         let value = table.number(value).map_err(malformed)?;
         let offset_ms = at - *first_ms.get_or_insert(at);
         points.push(Point {
@@ -57,5 +86,10 @@ pub(super) fn points(path: &Path, table: &Table, columns: Columns) -> Result<Vec
 /// Parses a time with or without seconds, because spreadsheets may omit them.
 fn time(text: &str) -> Option<i64> {
     let is_to_the_minute = text.len() == "2026-12-01 09:00".len();
-    if is_to_the_minute { Timestamp::parse(&format!("{text}:00")) } else { Timestamp::parse(text) }.map(|at| at.0)
+    if is_to_the_minute {
+        Timestamp::parse(&format!("{text}:00"))
+    } else {
+        Timestamp::parse(text)
+    }
+    .map(|at| at.0)
 }

@@ -1,4 +1,5 @@
-//! Reads PetShop tables, which have three header rows (service, metric, statistic) and one row per five minutes.
+//! Reads PetShop tables, which have three header rows (service, metric, statistic) and one row per
+//! five minutes.
 
 use super::ReplayError;
 use super::recording::Point;
@@ -14,16 +15,26 @@ const NAMESPACE: &str = "petshop";
 
 /// Returns true if the table has PetShop's header.
 pub(super) fn is_table(table: &Table) -> bool {
-    table.rows.first().is_some_and(|row| row.column(HEADERS[0]) == Some(0))
+    table
+        .rows
+        .first()
+        .is_some_and(|row| row.column(HEADERS[0]) == Some(0))
 }
 
 /// Returns the points of one table. Skips empty cells, because they contain no measurement.
 pub(super) fn points(path: &Path, table: &Table) -> Result<Vec<Point>, ReplayError> {
-    let malformed = |line: usize, why: String| ReplayError::Malformed { path: path.to_owned(), line, why };
+    let malformed = |line: usize, why: String| ReplayError::Malformed {
+        path: path.to_owned(),
+        line,
+        why,
+    };
     let rows = &table.rows;
     for (row, header) in HEADERS.iter().enumerate() {
         if rows.get(row).and_then(|row| row.column(header)) != Some(0) {
-            return Err(malformed(rows.get(row).map_or(row + 1, |row| row.line), format!("expected the header row `{header}`")));
+            return Err(malformed(
+                rows.get(row).map_or(row + 1, |row| row.line),
+                format!("expected the header row `{header}`"),
+            ));
         }
     }
     let (services, metrics, statistics) = (&rows[0].cells, &rows[1].cells, &rows[2].cells);
@@ -33,14 +44,33 @@ pub(super) fn points(path: &Path, table: &Table) -> Result<Vec<Point>, ReplayErr
     let mut first_ms = None;
     let mut points = Vec::new();
     // Skips the optional fourth header row, which names the index column `unix_timestamp`.
-    for row in rows.iter().skip(HEADERS.len()).filter(|row| row.column("unix_timestamp") != Some(0) && !row.cells[0].is_empty()) {
-        let at_s = table.number(&row.cells[0]).map_err(|why| malformed(row.line, why))?;
+    for row in rows
+        .iter()
+        .skip(HEADERS.len())
+        .filter(|row| row.column("unix_timestamp") != Some(0) && !row.cells[0].is_empty())
+    {
+        let at_s = table
+            .number(&row.cells[0])
+            .map_err(|why| malformed(row.line, why))?;
         let at_ms = (at_s * 1_000.0) as i64;
         let offset_ms = at_ms - *first_ms.get_or_insert(at_ms);
-        for (column, cell) in row.cells.iter().enumerate().skip(1).filter(|(_, cell)| !cell.is_empty()) {
+        for (column, cell) in row
+            .cells
+            .iter()
+            .enumerate()
+            .skip(1)
+            .filter(|(_, cell)| !cell.is_empty())
+        {
             let value = table.number(cell).map_err(|why| malformed(row.line, why))?;
-            let (Some(service), Some(metric), Some(statistic)) = (services.get(column), metrics.get(column), statistics.get(column)) else {
-                return Err(malformed(row.line, "the row is longer than the header".to_owned()));
+            let (Some(service), Some(metric), Some(statistic)) = (
+                services.get(column),
+                metrics.get(column),
+                statistics.get(column),
+            ) else {
+                return Err(malformed(
+                    row.line,
+                    "the row is longer than the header".to_owned(),
+                ));
             };
             points.push(Point {
                 offset_ms,

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 /// Timeout for one request.
 const DEADLINE: Duration = Duration::from_secs(30);
-/// Maximum number of attempts per request. They take about one minute if the gateway is full or unavailable.
+/// Maximum number of attempts per request. They take about one minute if the gateway is full or
+/// unavailable.
 const ATTEMPTS_MAX: u32 = 30;
 
 /// The gateway that a recording is played to.
@@ -32,11 +33,12 @@ pub struct ReplayProgress {
     pub retries: u64,
 }
 
-/// Sends each request when the clock reaches its time, counted from `start`. Calls `progress` after each request that the gateway has
-/// accepted.
+/// Sends each request when the clock reaches its time, counted from `start`. Calls `progress` after
+/// each request that the gateway has accepted.
 ///
 /// # Errors
-/// Returns [`ReplayError::Gateway`] if the gateway rejects a request permanently or stays unavailable.
+/// Returns [`ReplayError::Gateway`] if the gateway rejects a request permanently or stays
+/// unavailable.
 pub async fn play(
     recording: &Recording,
     target: &Target,
@@ -74,16 +76,28 @@ async fn send(target: &Target, client: &reqwest::Client, frame: Frame) -> Result
             Ok(response) if response.status().is_success() => return Ok(u64::from(attempt)),
             Ok(response) if matches!(response.status().as_u16(), 429 | 502..=504) => {
                 last = response.status().to_string();
-                response.headers().get("retry-after").and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(1_u64)
+                response
+                    .headers()
+                    .get("retry-after")
+                    .and_then(|value| value.to_str().ok()?.parse().ok())
+                    .unwrap_or(1_u64)
             }
-            Ok(response) => return Err(ReplayError::Gateway { url, why: response.status().to_string() }),
+            Ok(response) => {
+                return Err(ReplayError::Gateway {
+                    url,
+                    why: response.status().to_string(),
+                });
+            }
             Err(error) => {
                 last = error.to_string();
                 1
             }
         };
         let jitter_ms = std::hash::RandomState::new().build_hasher().finish() % 500;
-        tokio::time::sleep(Duration::from_millis(retry_after_s.min(10) * 1_000 + jitter_ms)).await;
+        tokio::time::sleep(Duration::from_millis(
+            retry_after_s.min(10) * 1_000 + jitter_ms,
+        ))
+        .await;
     }
     Err(ReplayError::Gateway { url, why: last })
 }

@@ -5,7 +5,9 @@ use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequ
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
-use opentelemetry_proto::tonic::metrics::v1::{Gauge, Metric, NumberDataPoint, ResourceMetrics, ScopeMetrics, number_data_point};
+use opentelemetry_proto::tonic::metrics::v1::{
+    Gauge, Metric, NumberDataPoint, ResourceMetrics, ScopeMetrics, number_data_point,
+};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use picket_core::time::Timestamp;
 use prost::Message;
@@ -53,43 +55,70 @@ impl Recording {
     /// Creates a recording from points in any order.
     #[must_use]
     pub fn new(name: String, mut points: Vec<Point>) -> Self {
-        points.sort_by(|a, b| (a.offset_ms, &a.namespace, &a.service).cmp(&(b.offset_ms, &b.namespace, &b.service)));
-        Self { name, points, requests: Vec::new() }
+        points.sort_by(|a, b| {
+            (a.offset_ms, &a.namespace, &a.service).cmp(&(b.offset_ms, &b.namespace, &b.service))
+        });
+        Self {
+            name,
+            points,
+            requests: Vec::new(),
+        }
     }
 
     /// Creates a recording from requests in any order.
     #[must_use]
     pub fn from_requests(name: String, mut requests: Vec<StoredRequest>) -> Self {
         requests.sort_by_key(|request| request.at);
-        Self { name, points: Vec::new(), requests }
+        Self {
+            name,
+            points: Vec::new(),
+            requests,
+        }
     }
 
     /// Returns the length of the recording in milliseconds.
     #[must_use]
     pub fn length_ms(&self) -> i64 {
-        let requests = self.requests.last().map_or(0, |request| request.at.since_ms(self.begin()));
+        let requests = self
+            .requests
+            .last()
+            .map_or(0, |request| request.at.since_ms(self.begin()));
         self.points.last().map_or(requests, |point| point.offset_ms)
     }
 
     /// Returns the number of measurements, spans and log records.
     #[must_use]
     pub fn signals(&self) -> u64 {
-        self.points.len() as u64 + self.requests.iter().map(|request| request.signals).sum::<u64>()
+        self.points.len() as u64
+            + self
+                .requests
+                .iter()
+                .map(|request| request.signals)
+                .sum::<u64>()
     }
 
     /// Returns the number of requests that [`Self::frames`] yields.
     #[must_use]
     pub fn moments(&self) -> usize {
-        self.points.chunk_by(|a, b| a.offset_ms == b.offset_ms).count() + self.requests.len()
+        self.points
+            .chunk_by(|a, b| a.offset_ms == b.offset_ms)
+            .count()
+            + self.requests.len()
     }
 
     fn begin(&self) -> Timestamp {
-        self.requests.first().map_or(Timestamp(0), |request| request.at)
+        self.requests
+            .first()
+            .map_or(Timestamp(0), |request| request.at)
     }
 
-    /// Returns the requests that a sender would make if the recording began at `start`, in order of time.
+    /// Returns the requests that a sender would make if the recording began at `start`, in order of
+    /// time.
     pub fn frames(&self, start: Timestamp) -> impl Iterator<Item = Frame> + '_ {
-        let tables = self.points.chunk_by(|a, b| a.offset_ms == b.offset_ms).map(move |points| metrics_frame(points, start));
+        let tables = self
+            .points
+            .chunk_by(|a, b| a.offset_ms == b.offset_ms)
+            .map(move |points| metrics_frame(points, start));
         let begin = self.begin();
         let stored = self.requests.iter().map(move |request| Frame {
             offset_ms: request.at.since_ms(begin),
@@ -106,7 +135,11 @@ fn metrics_frame(points: &[Point], start: Timestamp) -> Frame {
     let offset_ms = points[0].offset_ms;
     let at = start.plus_ms(offset_ms);
     let services = points.chunk_by(|a, b| (&a.namespace, &a.service) == (&b.namespace, &b.service));
-    let request = ExportMetricsServiceRequest { resource_metrics: services.map(|points| resource_metrics(points, at)).collect() };
+    let request = ExportMetricsServiceRequest {
+        resource_metrics: services
+            .map(|points| resource_metrics(points, at))
+            .collect(),
+    };
     Frame {
         offset_ms,
         path: "/v1/metrics",
@@ -117,18 +150,31 @@ fn metrics_frame(points: &[Point], start: Timestamp) -> Frame {
 }
 
 fn resource_metrics(points: &[Point], at: Timestamp) -> ResourceMetrics {
-    let attributes = vec![attribute("service.name", &points[0].service), attribute("k8s.namespace.name", &points[0].namespace)];
+    let attributes = vec![
+        attribute("service.name", &points[0].service),
+        attribute("k8s.namespace.name", &points[0].namespace),
+    ];
     let metrics = points.iter().map(|point| metric(point, at)).collect();
     ResourceMetrics {
-        resource: Some(Resource { attributes, ..Resource::default() }),
-        scope_metrics: vec![ScopeMetrics { metrics, ..ScopeMetrics::default() }],
+        resource: Some(Resource {
+            attributes,
+            ..Resource::default()
+        }),
+        scope_metrics: vec![ScopeMetrics {
+            metrics,
+            ..ScopeMetrics::default()
+        }],
         ..ResourceMetrics::default()
     }
 }
 
 fn metric(point: &Point, at: Timestamp) -> Metric {
     let data_point = NumberDataPoint {
-        attributes: point.attributes.iter().map(|(key, value)| attribute(key, value)).collect(),
+        attributes: point
+            .attributes
+            .iter()
+            .map(|(key, value)| attribute(key, value))
+            .collect(),
         time_unix_nano: u64::try_from(at.0).unwrap_or(0).saturating_mul(1_000_000),
         value: Some(number_data_point::Value::AsDouble(point.value)),
         ..NumberDataPoint::default()
@@ -136,11 +182,19 @@ fn metric(point: &Point, at: Timestamp) -> Metric {
     Metric {
         name: point.metric.clone(),
         unit: point.unit.to_owned(),
-        data: Some(Data::Gauge(Gauge { data_points: vec![data_point] })),
+        data: Some(Data::Gauge(Gauge {
+            data_points: vec![data_point],
+        })),
         ..Metric::default()
     }
 }
 
 fn attribute(key: &str, value: &str) -> KeyValue {
-    KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(Value::StringValue(value.to_owned())) }), ..KeyValue::default() }
+    KeyValue {
+        key: key.to_owned(),
+        value: Some(AnyValue {
+            value: Some(Value::StringValue(value.to_owned())),
+        }),
+        ..KeyValue::default()
+    }
 }

@@ -29,18 +29,32 @@ fn both_formats_are_found_and_read() {
     write(dir.path(), "graph.csv", "a,b\n1,0\n");
     let recordings = open(dir.path(), dir.path()).unwrap();
     assert_eq!(
-        recordings.iter().map(|r| r.name.as_str()).collect::<Vec<_>>(),
+        recordings
+            .iter()
+            .map(|r| r.name.as_str())
+            .collect::<Vec<_>>(),
         ["nab", "dataset/low/zz_noissue", "dataset/low/train/issue_1"]
     );
     let nab = &recordings[0].points;
     assert_eq!(
-        (nab[1].offset_ms, nab[1].value, nab[1].service.as_str(), nab[1].namespace.as_str()),
+        (
+            nab[1].offset_ms,
+            nab[1].value,
+            nab[1].service.as_str(),
+            nab[1].namespace.as_str()
+        ),
         (300_000, 6.44, "occupancy", "realTraffic")
     );
     assert_eq!(recordings[1].points.len(), 4, "empty cells are no points");
     assert_eq!(recordings[1].moments(), 2);
     let frames: Vec<_> = recordings[1].frames(Timestamp(1_000_000)).collect();
-    assert_eq!(ExportMetricsServiceRequest::decode(frames[0].body.as_slice()).unwrap().resource_metrics.len(), 2);
+    assert_eq!(
+        ExportMetricsServiceRequest::decode(frames[0].body.as_slice())
+            .unwrap()
+            .resource_metrics
+            .len(),
+        2
+    );
 }
 
 #[test]
@@ -49,27 +63,53 @@ fn reads_all_spreadsheet_formats() {
     let points = |bytes: &[u8]| {
         let file = dir.path().join("queue.csv");
         std::fs::write(&file, bytes).unwrap();
-        open(&file, dir.path()).map(|recordings| recordings[0].points.iter().map(|p| (p.offset_ms, p.value)).collect::<Vec<_>>())
+        open(&file, dir.path()).map(|recordings| {
+            recordings[0]
+                .points
+                .iter()
+                .map(|p| (p.offset_ms, p.value))
+                .collect::<Vec<_>>()
+        })
     };
     let plain = "timestamp,value\n2026-12-01 09:00:00,7\n2026-12-01 09:05:00,8.5\n";
     let expected = vec![(0, 7.0), (300_000, 8.5)];
-    let utf16: Vec<u8> = "\u{feff}".encode_utf16().chain(plain.encode_utf16()).flat_map(u16::to_le_bytes).collect();
+    let utf16: Vec<u8> = "\u{feff}"
+        .encode_utf16()
+        .chain(plain.encode_utf16())
+        .flat_map(u16::to_le_bytes)
+        .collect();
     for saved in [
         plain.to_owned().into_bytes(),
         format!("\u{feff}{plain}").into_bytes(),
         utf16,
         plain.replace('\n', "\r").into_bytes(),
-        plain.replace("timestamp,value", "Timestamp, VALUE").into_bytes(),
-        plain.replace("8.5", "8,5").replace(",", ";").replace("8;5", "8,5").into_bytes(),
+        plain
+            .replace("timestamp,value", "Timestamp, VALUE")
+            .into_bytes(),
+        plain
+            .replace("8.5", "8,5")
+            .replace(",", ";")
+            .replace("8;5", "8,5")
+            .into_bytes(),
         plain.replace(',', "\t").into_bytes(),
-        plain.replace("timestamp", "Queue\n\ntimestamp").into_bytes(),
+        plain
+            .replace("timestamp", "Queue\n\ntimestamp")
+            .into_bytes(),
         b"value,host,timestamp\n7,a,\"2026-12-01 09:00\"\n8.5,a,\"2026-12-01 09:05\"\n".to_vec(),
     ] {
-        assert_eq!(points(&saved).unwrap(), expected, "{}", String::from_utf8_lossy(&saved));
+        assert_eq!(
+            points(&saved).unwrap(),
+            expected,
+            "{}",
+            String::from_utf8_lossy(&saved)
+        );
     }
     for (bad, named) in [
         ("at,value\n1,2\n", "begins with `at, value`"),
-        ("timestamp,value\n01/12/2026 09:00,7\n", "line 2: `01/12/2026 09:00` is not a valid time"),
+        (
+            "timestamp,value\n01/12/2026 09:00,7\n",
+            "line 2: `01/12/2026 09:00` is not a valid time",
+        ),
     ] {
         let said = points(bad.as_bytes()).unwrap_err().to_string();
         assert!(said.contains(named), "{said}");
@@ -92,49 +132,106 @@ fn unpacks_archive_and_reports_invalid_input() {
             .unwrap()
             .success()
     );
-    assert_eq!(open(&archive, &dir.path().join("scratch")).unwrap()[0].points.len(), 2);
+    assert_eq!(
+        open(&archive, &dir.path().join("scratch")).unwrap()[0]
+            .points
+            .len(),
+        2
+    );
     write(dir.path(), "broken.tar.xz", "no archive");
-    assert!(matches!(open(&dir.path().join("broken.tar.xz"), &dir.path().join("scratch2")), Err(ReplayError::Unpack { .. })));
-    write(dir.path(), "bad/a/s.csv", "timestamp,value\n2015-09-01 13:45:00,x\n");
+    assert!(matches!(
+        open(
+            &dir.path().join("broken.tar.xz"),
+            &dir.path().join("scratch2")
+        ),
+        Err(ReplayError::Unpack { .. })
+    ));
+    write(
+        dir.path(),
+        "bad/a/s.csv",
+        "timestamp,value\n2015-09-01 13:45:00,x\n",
+    );
     match open(&dir.path().join("bad"), dir.path()) {
         Err(ReplayError::Malformed { line, .. }) => assert_eq!(line, 2),
         other => panic!("{other:?}"),
     }
     write(dir.path(), "empty/readme.md", "x");
-    assert!(matches!(open(&dir.path().join("empty"), dir.path()), Err(ReplayError::Unknown { .. })));
+    assert!(matches!(
+        open(&dir.path().join("empty"), dir.path()),
+        Err(ReplayError::Unknown { .. })
+    ));
 }
 
-/// Returns a request in the format of the Collector's file exporter. It contains one gauge, `second` seconds after the first request.
+/// Returns a request in the format of the Collector's file exporter. It contains one gauge,
+/// `second` seconds after the first request.
 fn exported_request(second: u64, value: u64) -> String {
     let point = format!(
         r#"{{"startTimeUnixNano":"1700000000000000000","timeUnixNano":"{}","asInt":"{value}"}}"#,
         (1_796_115_600 + second) * 1_000_000_000
     );
     let metric = format!(r#"{{"name":"queue.length","gauge":{{"dataPoints":[{point}]}}}}"#);
-    format!(r#"{{"resourceMetrics":[{{"resource":{{}},"scopeMetrics":[{{"metrics":[{metric}]}}]}}]}}"#)
+    format!(
+        r#"{{"resourceMetrics":[{{"resource":{{}},"scopeMetrics":[{{"metrics":[{metric}]}}]}}]}}"#
+    )
 }
 
 #[test]
 fn stored_requests_are_read_in_every_layout() {
     let dir = tempfile::tempdir().unwrap();
-    let pretty = |text: &str| serde_json::to_string_pretty(&serde_json::from_str::<serde_json::Value>(text).unwrap()).unwrap();
+    let pretty = |text: &str| {
+        serde_json::to_string_pretty(&serde_json::from_str::<serde_json::Value>(text).unwrap())
+            .unwrap()
+    };
     let (first, second) = (exported_request(0, 7), exported_request(60, 8));
-    let wide: Vec<u8> = format!("\u{feff}{first}\r\n{second}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let wide: Vec<u8> = format!("\u{feff}{first}\r\n{second}\r\n")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
     for (name, text) in [
-        ("a-line-each.jsonl", format!("{first}\n{second}\n").into_bytes()),
-        ("newest-first.json", format!("{second}\n\n{first}").into_bytes()),
-        ("pretty.json", format!("{}\n{}\n", pretty(&first), pretty(&second)).into_bytes()),
+        (
+            "a-line-each.jsonl",
+            format!("{first}\n{second}\n").into_bytes(),
+        ),
+        (
+            "newest-first.json",
+            format!("{second}\n\n{first}").into_bytes(),
+        ),
+        (
+            "pretty.json",
+            format!("{}\n{}\n", pretty(&first), pretty(&second)).into_bytes(),
+        ),
         ("list.json", format!("[{first},\n{second}]").into_bytes()),
         ("powershell.json", wide),
         ("no-extension", format!("{first}{second}").into_bytes()),
     ] {
         let file = dir.path().join(name);
         std::fs::write(&file, text).unwrap();
-        let recording = open(&file, dir.path()).unwrap_or_else(|error| panic!("{name}: {error}")).remove(0);
-        assert_eq!((recording.signals(), recording.moments(), recording.length_ms()), (2, 2, 60_000), "{name}");
-        let frames: Vec<String> = recording.frames(Timestamp(5_000)).map(|frame| String::from_utf8(frame.body).unwrap()).collect();
-        assert!(frames[0].contains(r#""timeUnixNano":"5000000000","asInt":"7""#), "{name}: {}", frames[0]);
-        assert!(frames[1].contains(r#""timeUnixNano":"65000000000","asInt":"8""#), "{name}: {}", frames[1]);
+        let recording = open(&file, dir.path())
+            .unwrap_or_else(|error| panic!("{name}: {error}"))
+            .remove(0);
+        assert_eq!(
+            (
+                recording.signals(),
+                recording.moments(),
+                recording.length_ms()
+            ),
+            (2, 2, 60_000),
+            "{name}"
+        );
+        let frames: Vec<String> = recording
+            .frames(Timestamp(5_000))
+            .map(|frame| String::from_utf8(frame.body).unwrap())
+            .collect();
+        assert!(
+            frames[0].contains(r#""timeUnixNano":"5000000000","asInt":"7""#),
+            "{name}: {}",
+            frames[0]
+        );
+        assert!(
+            frames[1].contains(r#""timeUnixNano":"65000000000","asInt":"8""#),
+            "{name}: {}",
+            frames[1]
+        );
     }
 }
 
@@ -166,16 +263,44 @@ async fn a_recording_goes_through_the_gateway_as_replay() {
     let recording = open(dir.path(), dir.path()).unwrap().remove(0);
     let clock = RunClock::new(Timestamp(1_700_000_000_000), 10_000.0);
     let bus = Arc::new(InMemoryBus::default());
-    let tokens = BTreeMap::from([("secret".to_owned(), TokenGrant { cluster: "recorded".into(), replay: true })]);
-    let gateway = serve(GatewayConfig::local(tokens, clock), Arc::new(BusIngestor::new(Arc::clone(&bus), 16))).await.unwrap();
-    let target = Target { url: format!("http://{}", gateway.http_addr), token: "secret".into() };
+    let tokens = BTreeMap::from([(
+        "secret".to_owned(),
+        TokenGrant {
+            cluster: "recorded".into(),
+            replay: true,
+        },
+    )]);
+    let gateway = serve(
+        GatewayConfig::local(tokens, clock),
+        Arc::new(BusIngestor::new(Arc::clone(&bus), 16)),
+    )
+    .await
+    .unwrap();
+    let target = Target {
+        url: format!("http://{}", gateway.http_addr),
+        token: "secret".into(),
+    };
     let start = clock.now();
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let played = play(&recording, &target, &client, &clock, start, |_| {}).await.unwrap();
+    let played = play(&recording, &target, &client, &clock, start, |_| {})
+        .await
+        .unwrap();
     assert_eq!((played.moments, played.points), (2, 4));
-    assert!(clock.now() >= start.plus_ms(recording.length_ms()), "played at the clock's pace");
-    let from = Subscription { durable: "t".into(), filter: "replay.recorded.petshop.metrics".into() };
-    let signals: Vec<_> = bus.pull(&from, 9, 1_000).await.unwrap().into_iter().flat_map(|d| d.batch.unwrap().signals.clone()).collect();
+    assert!(
+        clock.now() >= start.plus_ms(recording.length_ms()),
+        "played at the clock's pace"
+    );
+    let from = Subscription {
+        durable: "t".into(),
+        filter: "replay.recorded.petshop.metrics".into(),
+    };
+    let signals: Vec<_> = bus
+        .pull(&from, 9, 1_000)
+        .await
+        .unwrap()
+        .into_iter()
+        .flat_map(|d| d.batch.unwrap().signals.clone())
+        .collect();
     assert_eq!(signals.len(), 4);
     assert!(signals.iter().all(|s| s.at() >= start));
     assert!(
@@ -183,7 +308,13 @@ async fn a_recording_goes_through_the_gateway_as_replay() {
             .iter()
             .any(|s| matches!(s, Signal::Metric(p) if p.name == "petshop.requests" && p.value == MetricValue::Gauge { value: 12.0 }))
     );
-    let wrong = Target { token: "other".into(), ..target };
-    assert!(matches!(play(&recording, &wrong, &client, &clock, start, |_| {}).await, Err(ReplayError::Gateway { .. })));
+    let wrong = Target {
+        token: "other".into(),
+        ..target
+    };
+    assert!(matches!(
+        play(&recording, &wrong, &client, &clock, start, |_| {}).await,
+        Err(ReplayError::Gateway { .. })
+    ));
     gateway.shutdown().await;
 }

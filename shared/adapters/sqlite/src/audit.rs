@@ -1,4 +1,5 @@
-//! Stores the records in one table. Triggers reject everything but appends, and the hash chain reveals changes that bypassed them.
+//! Stores the records in one table. Triggers reject everything but appends, and the hash chain
+//! reveals changes that bypassed them.
 
 use picket_core::action::Digest;
 use picket_core::audit::{AuditEntry, AuditRecord, BrokenChain, genesis, verify};
@@ -13,10 +14,12 @@ use std::time::Duration;
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The deadline of one call.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// The number of records per read during verification. It limits memory use, not the length of the log.
+/// The number of records per read during verification. It limits memory use, not the length of the
+/// log.
 const PAGE: usize = 1_024;
 
-/// WAL lets `picket audit verify` read while others write; `FULL` makes a commit survive loss of power.
+/// WAL lets `picket audit verify` read while others write; `FULL` makes a commit survive loss of
+/// power.
 const SCHEMA: &str = "
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = FULL;
@@ -35,7 +38,8 @@ const SCHEMA: &str = "
         BEGIN SELECT RAISE(ABORT, 'the audit log is append-only: a record comes after the last one'); END;
 ";
 
-/// An audit log in a SQLite file. Clones share the connection; several processes may append to one file.
+/// An audit log in a SQLite file. Clones share the connection; several processes may append to one
+/// file.
 #[derive(Clone, Debug)]
 pub struct SqliteAuditLog {
     connection: Arc<Mutex<Connection>>,
@@ -46,12 +50,14 @@ impl SqliteAuditLog {
     /// Opens or creates the log, and checks that its last record is intact.
     ///
     /// # Errors
-    /// Returns `Unavailable` if the file cannot be opened, and `Damaged` if the last record does not match its hash.
+    /// Returns `Unavailable` if the file cannot be opened, and `Damaged` if the last record does
+    /// not match its hash.
     pub async fn open(path: impl Into<PathBuf>) -> PortResult<Self> {
         let path = Arc::new(path.into());
         let file = Arc::clone(&path);
         let connection = blocking(&path, move || {
-            let connection = Connection::open(&*file).map_err(|error| unavailable(&file, &error))?;
+            let connection =
+                Connection::open(&*file).map_err(|error| unavailable(&file, &error))?;
             connection
                 .busy_timeout(BUSY_TIMEOUT)
                 .and_then(|()| connection.execute_batch(SCHEMA))
@@ -65,12 +71,16 @@ impl SqliteAuditLog {
             Ok(connection)
         })
         .await?;
-        Ok(Self { connection: Arc::new(Mutex::new(connection)), path })
+        Ok(Self {
+            connection: Arc::new(Mutex::new(connection)),
+            path,
+        })
     }
 
     /// Checks the whole chain. Returns the number of records and the hash of the last.
     ///
-    /// The chain cannot reveal that its newest records were removed. Compare both values with a copy that is stored elsewhere.
+    /// The chain cannot reveal that its newest records were removed. Compare both values with a
+    /// copy that is stored elsewhere.
     ///
     /// # Errors
     /// Returns `Damaged` with the first invalid record.
@@ -81,7 +91,8 @@ impl SqliteAuditLog {
             if page.is_empty() {
                 return self.check_row_count(count).await.map(|()| (count, prev));
             }
-            // `verify` can only start at the first record, so `check` continues the chain across pages.
+            // `verify` can only start at the first record, so `check` continues the chain across
+            // pages.
             for record in &page {
                 check(record, count + 1, &prev).map_err(|error| damaged(&self.path, &error))?;
                 count += 1;
@@ -96,7 +107,11 @@ impl SqliteAuditLog {
             .with_connection(move |connection, path| {
                 // An actuator may have appended records since the last page was read.
                 connection
-                    .query_row("SELECT COUNT(*) FROM audit WHERE seq <= ?1", [count.cast_signed()], |row| row.get::<_, i64>(0))
+                    .query_row(
+                        "SELECT COUNT(*) FROM audit WHERE seq <= ?1",
+                        [count.cast_signed()],
+                        |row| row.get::<_, i64>(0),
+                    )
                     .map_err(|e| unavailable(path, &e))
             })
             .await?;
@@ -115,8 +130,11 @@ impl SqliteAuditLog {
     ) -> PortResult<T> {
         let (connection, path) = (Arc::clone(&self.connection), Arc::clone(&self.path));
         blocking(&self.path, move || {
-            // A panic in a writer leaves at most an open transaction, which SQLite rolled back when it was dropped.
-            let mut connection = connection.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+            // A panic in a writer leaves at most an open transaction, which SQLite rolled back when
+            // it was dropped.
+            let mut connection = connection
+                .lock()
+                .unwrap_or_else(std::sync::PoisonError::into_inner);
             work(&mut connection, &path)
         })
         .await
@@ -127,12 +145,15 @@ impl AuditLog for SqliteAuditLog {
     async fn append(&self, entry: AuditEntry) -> PortResult<AuditRecord> {
         let (entry, text) = canonicalize(entry)?;
         self.with_connection(move |connection, path| {
-            // An immediate transaction reads the last record under the write lock, so two processes cannot append after the same record.
-            let transaction = Transaction::new(connection, TransactionBehavior::Immediate).map_err(|error| unavailable(path, &error))?;
+            // An immediate transaction reads the last record under the write lock, so two processes
+            // cannot append after the same record.
+            let transaction = Transaction::new(connection, TransactionBehavior::Immediate)
+                .map_err(|error| unavailable(path, &error))?;
             let last = last_record(&transaction, path)?;
             let (seq, prev) = last.map_or_else(|| (1, genesis()), |last| (last.seq + 1, last.hash));
             let record = AuditRecord::link(seq, prev, entry);
-            let number = i64::try_from(seq).map_err(|_| unavailable(path, &"it holds 2^63 records"))?;
+            let number =
+                i64::try_from(seq).map_err(|_| unavailable(path, &"it holds 2^63 records"))?;
             transaction
                 .execute(
                     "INSERT INTO audit (seq, prev, entry, hash) VALUES (?1, ?2, ?3, ?4)",
@@ -150,10 +171,19 @@ impl AuditLog for SqliteAuditLog {
         let max = i64::try_from(max).unwrap_or(i64::MAX);
         self.with_connection(move |connection, path| {
             let mut statement = connection
-                .prepare_cached("SELECT seq, prev, entry, hash FROM audit WHERE seq >= ?1 ORDER BY seq LIMIT ?2")
+                .prepare_cached(
+                    "SELECT seq, prev, entry, hash FROM audit WHERE seq >= ?1 ORDER BY seq LIMIT \
+                     ?2",
+                )
                 .map_err(|error| unavailable(path, &error))?;
-            let rows = statement.query_map(params![from, max], row_texts).map_err(|error| unavailable(path, &error))?;
-            rows.map(|row| row.map_err(|error| unavailable(path, &error)).and_then(|texts| record(texts, path))).collect()
+            let rows = statement
+                .query_map(params![from, max], row_texts)
+                .map_err(|error| unavailable(path, &error))?;
+            rows.map(|row| {
+                row.map_err(|error| unavailable(path, &error))
+                    .and_then(|texts| record(texts, path))
+            })
+            .collect()
         })
         .await
     }
@@ -162,11 +192,13 @@ impl AuditLog for SqliteAuditLog {
 /// Returns the entry as it will be read back, and its JSON text. The hash must cover this form.
 fn canonicalize(mut entry: AuditEntry) -> PortResult<(AuditEntry, String)> {
     stabilize_floats(&mut entry.detail);
-    let text = serde_json::to_string(&entry).map_err(|error| PortError::refused("audit entry", error.to_string()))?;
+    let text = serde_json::to_string(&entry)
+        .map_err(|error| PortError::refused("audit entry", error.to_string()))?;
     Ok((entry, text))
 }
 
-/// Parsing JSON may change the last bit of a float, which would change the hash. Such a float is replaced with its parsed value, or with a string if that value is unstable too.
+/// Parsing JSON may change the last bit of a float, which would change the hash. Such a float is
+/// replaced with its parsed value, or with a string if that value is unstable too.
 fn stabilize_floats(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(stabilize_floats),
@@ -192,7 +224,10 @@ fn row_texts(row: &rusqlite::Row<'_>) -> rusqlite::Result<RowTexts> {
 }
 
 fn record((seq, prev, entry, hash): RowTexts, path: &Path) -> PortResult<AuditRecord> {
-    let unreadable = |why: String| PortError::Damaged { what: format!("record {seq} of {}", path.display()), why };
+    let unreadable = |why: String| PortError::Damaged {
+        what: format!("record {seq} of {}", path.display()),
+        why,
+    };
     Ok(AuditRecord {
         seq: u64::try_from(seq).map_err(|error| unreadable(error.to_string()))?,
         prev: Digest(prev),
@@ -202,8 +237,17 @@ fn record((seq, prev, entry, hash): RowTexts, path: &Path) -> PortResult<AuditRe
 }
 
 fn last_record(connection: &Connection, path: &Path) -> PortResult<Option<AuditRecord>> {
-    let texts = connection.query_row("SELECT seq, prev, entry, hash FROM audit ORDER BY seq DESC LIMIT 1", [], row_texts).optional();
-    texts.map_err(|error| unavailable(path, &error))?.map(|texts| record(texts, path)).transpose()
+    let texts = connection
+        .query_row(
+            "SELECT seq, prev, entry, hash FROM audit ORDER BY seq DESC LIMIT 1",
+            [],
+            row_texts,
+        )
+        .optional();
+    texts
+        .map_err(|error| unavailable(path, &error))?
+        .map(|texts| record(texts, path))
+        .transpose()
 }
 
 /// Applies the checks of [`verify`] to one record at position `seq`.
@@ -212,7 +256,10 @@ fn check(record: &AuditRecord, seq: u64, prev: &Digest) -> Result<(), BrokenChai
         return verify([record]).map(|_| ());
     }
     if record.seq != seq {
-        return Err(BrokenChain::Gap { expected: seq, found: record.seq });
+        return Err(BrokenChain::Gap {
+            expected: seq,
+            found: record.seq,
+        });
     }
     if record.prev != *prev {
         return Err(BrokenChain::Unlinked { seq });
@@ -223,19 +270,30 @@ fn check(record: &AuditRecord, seq: u64, prev: &Digest) -> Result<(), BrokenChai
     Ok(())
 }
 
-async fn blocking<T: Send + 'static>(path: &Path, work: impl FnOnce() -> PortResult<T> + Send + 'static) -> PortResult<T> {
+async fn blocking<T: Send + 'static>(
+    path: &Path,
+    work: impl FnOnce() -> PortResult<T> + Send + 'static,
+) -> PortResult<T> {
     let task = tokio::task::spawn_blocking(work);
     match tokio::time::timeout(DEADLINE, task).await {
         Ok(Ok(result)) => result,
         Ok(Err(panic)) => Err(unavailable(path, &panic)),
-        Err(_) => Err(PortError::Timeout { what: format!("audit log {}", path.display()) }),
+        Err(_) => Err(PortError::Timeout {
+            what: format!("audit log {}", path.display()),
+        }),
     }
 }
 
 fn unavailable(path: &Path, why: &dyn std::fmt::Display) -> PortError {
-    PortError::Unavailable { what: format!("audit log {}", path.display()), why: why.to_string() }
+    PortError::Unavailable {
+        what: format!("audit log {}", path.display()),
+        why: why.to_string(),
+    }
 }
 
 fn damaged(path: &Path, why: &BrokenChain) -> PortError {
-    PortError::Damaged { what: format!("audit log {}", path.display()), why: why.to_string() }
+    PortError::Damaged {
+        what: format!("audit log {}", path.display()),
+        why: why.to_string(),
+    }
 }

@@ -25,7 +25,12 @@ async fn filled(path: &std::path::Path, records: i64) -> SqliteAuditLog {
 #[tokio::test]
 async fn conforms() {
     let dir = tempfile::tempdir().unwrap();
-    picket_adapters::conformance::audit_log(&SqliteAuditLog::open(dir.path().join("audit.db")).await.unwrap()).await;
+    picket_adapters::conformance::audit_log(
+        &SqliteAuditLog::open(dir.path().join("audit.db"))
+            .await
+            .unwrap(),
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -42,7 +47,10 @@ async fn continues_chain_after_reopening() {
 async fn two_processes_append_to_one_chain() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("audit.db");
-    let (one, two) = (SqliteAuditLog::open(&path).await.unwrap(), SqliteAuditLog::open(&path).await.unwrap());
+    let (one, two) = (
+        SqliteAuditLog::open(&path).await.unwrap(),
+        SqliteAuditLog::open(&path).await.unwrap(),
+    );
     let appends = (0..20).map(|n| {
         let log = if n % 2 == 0 { one.clone() } else { two.clone() };
         async move { log.append(entry(n)).await.unwrap().seq }
@@ -67,20 +75,35 @@ async fn triggers_allow_only_appends() {
         "INSERT OR REPLACE INTO audit VALUES (1, 'p', '{}', 'h')",
     ] {
         let error = raw.execute(statement, []).expect_err(statement);
-        assert!(error.to_string().contains("append-only"), "{statement}: {error}");
+        assert!(
+            error.to_string().contains("append-only"),
+            "{statement}: {error}"
+        );
     }
     assert_eq!(log.verify().await.unwrap().0, 2);
 }
 
 #[tokio::test]
 async fn detects_tampering_without_triggers() {
-    let last = |records: &[AuditRecord]| serde_json::to_string(&records[1].entry).unwrap().replace("act-2", "act-9");
-    for (tampering, record) in [("change", "record 2"), ("remove", "record 2"), ("front", "4 records are stored but 3")] {
+    let last = |records: &[AuditRecord]| {
+        serde_json::to_string(&records[1].entry)
+            .unwrap()
+            .replace("act-2", "act-9")
+    };
+    for (tampering, record) in [
+        ("change", "record 2"),
+        ("remove", "record 2"),
+        ("front", "4 records are stored but 3"),
+    ] {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit.db");
         let log = filled(&path, 3).await;
         let raw = Connection::open(&path).unwrap();
-        raw.execute_batch("DROP TRIGGER audit_no_update; DROP TRIGGER audit_no_delete; DROP TRIGGER audit_in_order;").unwrap();
+        raw.execute_batch(
+            "DROP TRIGGER audit_no_update; DROP TRIGGER audit_no_delete; DROP TRIGGER \
+             audit_in_order;",
+        )
+        .unwrap();
         let text = last(&log.read(1, 9).await.unwrap());
         let changed = match tampering {
             "change" => raw.execute("UPDATE audit SET entry = ?1 WHERE seq = 2", [text]),
@@ -89,7 +112,9 @@ async fn detects_tampering_without_triggers() {
         };
         assert_eq!(changed, Ok(1));
         match log.verify().await {
-            Err(PortError::Damaged { why, .. }) => assert!(why.contains(record), "{tampering}: {why}"),
+            Err(PortError::Damaged { why, .. }) => {
+                assert!(why.contains(record), "{tampering}: {why}")
+            }
             other => panic!("{tampering}: {other:?}"),
         }
     }
@@ -100,18 +125,28 @@ async fn open_rejects_damaged_last_record() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("audit.db");
     drop(filled(&path, 1).await);
-    Connection::open(&path).unwrap().execute_batch("DROP TRIGGER audit_no_update; UPDATE audit SET prev = 'x';").unwrap();
-    assert!(matches!(SqliteAuditLog::open(&path).await, Err(PortError::Damaged { .. })));
+    Connection::open(&path)
+        .unwrap()
+        .execute_batch("DROP TRIGGER audit_no_update; UPDATE audit SET prev = 'x';")
+        .unwrap();
+    assert!(matches!(
+        SqliteAuditLog::open(&path).await,
+        Err(PortError::Damaged { .. })
+    ));
 }
 
 #[tokio::test]
 async fn floats_that_do_not_read_back_exactly_still_verify() {
     let dir = tempfile::tempdir().unwrap();
-    let log = SqliteAuditLog::open(dir.path().join("audit.db")).await.unwrap();
+    let log = SqliteAuditLog::open(dir.path().join("audit.db"))
+        .await
+        .unwrap();
     // Generates values of all magnitudes. Some of them change by one bit in a round trip.
     let mut state = 0x9E37_79B9_7F4A_7C15_u64;
     for _ in 0..200 {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         let value = f64::from_bits(state);
         let mut entry = entry(1);
         entry.detail = serde_json::json!({ "value": if value.is_finite() { value } else { 0.0 } });

@@ -18,7 +18,11 @@ pub struct SystemClock;
 
 impl Clock for SystemClock {
     fn now_s(&self) -> i64 {
-        SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| i64::try_from(since.as_secs()).unwrap_or(i64::MAX))
+        SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .map_or(0, |since| {
+                i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
+            })
     }
 
     fn wait_s(&self, seconds: u64) -> BoxFuture<'static, ()> {

@@ -14,7 +14,10 @@ pub struct CloudError {
 
 impl CloudError {
     pub(crate) fn new(what: impl Into<String>, why: impl Into<String>) -> Self {
-        Self { what: what.into(), why: why.into() }
+        Self {
+            what: what.into(),
+            why: why.into(),
+        }
     }
 }
 
@@ -31,17 +34,29 @@ pub(crate) enum Call {
 pub(crate) fn transport_error(what: &str, call: Call, error: TransportError) -> PortError {
     match (error, call) {
         (TransportError::NotSent(why), _) | (TransportError::Unknown(why), Call::Read) => {
-            PortError::Unavailable { what: what.to_owned(), why }
+            PortError::Unavailable {
+                what: what.to_owned(),
+                why,
+            }
         }
-        (TransportError::Unknown(_), Call::Write) | (TransportError::InTime, _) => PortError::Timeout { what: what.to_owned() },
+        (TransportError::Unknown(_), Call::Write) | (TransportError::InTime, _) => {
+            PortError::Timeout {
+                what: what.to_owned(),
+            }
+        }
     }
 }
 
 /// Converts a server error. After a write, the outcome is unknown.
 pub(crate) fn server_side(what: &str, call: Call, why: String) -> PortError {
     match call {
-        Call::Read => PortError::Unavailable { what: what.to_owned(), why },
-        Call::Write => PortError::Timeout { what: what.to_owned() },
+        Call::Read => PortError::Unavailable {
+            what: what.to_owned(),
+            why,
+        },
+        Call::Write => PortError::Timeout {
+            what: what.to_owned(),
+        },
     }
 }
 
@@ -57,11 +72,26 @@ mod tests {
     #[test]
     fn unknown_write_outcome_is_timeout() {
         let unknown = || TransportError::Unknown("reset".into());
-        assert!(matches!(transport_error("x", Call::Write, unknown()), PortError::Timeout { .. }));
-        assert!(matches!(transport_error("x", Call::Read, unknown()), PortError::Unavailable { .. }));
-        assert!(matches!(transport_error("x", Call::Write, TransportError::NotSent("refused".into())), PortError::Unavailable { .. }));
-        assert!(matches!(transport_error("x", Call::Read, TransportError::InTime), PortError::Timeout { .. }));
-        assert!(matches!(server_side("x", Call::Write, "500".into()), PortError::Timeout { .. }));
+        assert!(matches!(
+            transport_error("x", Call::Write, unknown()),
+            PortError::Timeout { .. }
+        ));
+        assert!(matches!(
+            transport_error("x", Call::Read, unknown()),
+            PortError::Unavailable { .. }
+        ));
+        assert!(matches!(
+            transport_error("x", Call::Write, TransportError::NotSent("refused".into())),
+            PortError::Unavailable { .. }
+        ));
+        assert!(matches!(
+            transport_error("x", Call::Read, TransportError::InTime),
+            PortError::Timeout { .. }
+        ));
+        assert!(matches!(
+            server_side("x", Call::Write, "500".into()),
+            PortError::Timeout { .. }
+        ));
     }
 
     #[test]

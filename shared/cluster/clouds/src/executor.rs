@@ -34,7 +34,9 @@ pub(crate) enum Backend {
 impl std::fmt::Debug for CloudExecutor {
     /// Leaves out the targets, which hold credentials.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("CloudExecutor").field("services", &self.backends.keys()).finish_non_exhaustive()
+        f.debug_struct("CloudExecutor")
+            .field("services", &self.backends.keys())
+            .finish_non_exhaustive()
     }
 }
 
@@ -53,23 +55,36 @@ impl CloudExecutor {
     ///
     /// # Errors
     /// Same as [`Self::new`].
-    pub fn with_clock(cluster: &ClusterName, settings: &CloudSettings, clock: Arc<dyn Clock>) -> Result<Self, CloudError> {
+    pub fn with_clock(
+        cluster: &ClusterName,
+        settings: &CloudSettings,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, CloudError> {
         settings.validate()?;
         let clients = CloudClients::new(settings, &clock)?;
         let mut backends = BTreeMap::new();
         for (service, target) in &settings.targets {
             let (namespace, name) = service.split_once('/').unwrap_or_default();
             let backend = clients.backend_for(target).ok_or_else(|| {
-                CloudError::new(format!("clouds.targets.{service}"), format!("this build does not support {}", object(target).kind))
+                CloudError::new(
+                    format!("clouds.targets.{service}"),
+                    format!("this build does not support {}", object(target).kind),
+                )
             })?;
             backends.insert(ServiceId::new(cluster.clone(), namespace, name), backend);
         }
-        Ok(Self { backends: Arc::new(backends), parallel: settings.parallel })
+        Ok(Self {
+            backends: Arc::new(backends),
+            parallel: settings.parallel,
+        })
     }
 
     /// Returns every service with its target.
     pub(crate) fn backends(&self) -> Vec<(ServiceId, Backend)> {
-        self.backends.iter().map(|(service, backend)| (service.clone(), backend.clone())).collect()
+        self.backends
+            .iter()
+            .map(|(service, backend)| (service.clone(), backend.clone()))
+            .collect()
     }
 
     /// Returns how many targets are accessed at the same time.
@@ -85,9 +100,12 @@ impl CloudExecutor {
 
     fn backend(&self, work: &Work) -> PortResult<&Backend> {
         let service = &work.action().service;
-        self.backends
-            .get(service)
-            .ok_or_else(|| PortError::refused(service.to_string(), "no cloud target is configured for it (clouds.targets)"))
+        self.backends.get(service).ok_or_else(|| {
+            PortError::refused(
+                service.to_string(),
+                "no cloud target is configured for it (clouds.targets)",
+            )
+        })
     }
 }
 
@@ -103,14 +121,23 @@ impl CloudClients {
     fn new(settings: &CloudSettings, clock: &Arc<dyn Clock>) -> Result<Self, CloudError> {
         let http = Http::new(settings.needs_remote_host())?;
         #[cfg(feature = "aws")]
-        let needs_aws = settings.targets.values().any(|t| matches!(t, CloudTarget::Ecs { .. } | CloudTarget::Asg { .. }));
+        let needs_aws = settings
+            .targets
+            .values()
+            .any(|t| matches!(t, CloudTarget::Ecs { .. } | CloudTarget::Asg { .. }));
         #[cfg(feature = "azure")]
-        let needs_azure = settings.targets.values().any(|t| matches!(t, CloudTarget::AksPool { .. } | CloudTarget::Vmss { .. }));
+        let needs_azure = settings
+            .targets
+            .values()
+            .any(|t| matches!(t, CloudTarget::AksPool { .. } | CloudTarget::Vmss { .. }));
         Ok(Self {
             #[cfg(feature = "aws")]
-            aws: needs_aws.then(|| crate::aws::Aws::new(http.clone(), settings, clock.clone())).transpose()?,
+            aws: needs_aws
+                .then(|| crate::aws::Aws::new(http.clone(), settings, clock.clone()))
+                .transpose()?,
             #[cfg(feature = "azure")]
-            azure: needs_azure.then(|| crate::azure::Azure::new(http.clone(), settings, clock.clone())),
+            azure: needs_azure
+                .then(|| crate::azure::Azure::new(http.clone(), settings, clock.clone())),
         })
     }
 
@@ -155,11 +182,23 @@ impl RemediationExecutor for CloudExecutor {
         dispatch!(self.backend(work)?, target => target.prepare(work).await)
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(
+        &self,
+        claimed: &ClaimedAction,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Receipt> {
         dispatch!(self.backend(claimed.work())?, target => target.execute(claimed, before, now).await)
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(
+        &self,
+        entry: &EntryId,
+        token: FencingToken,
+        work: &Work,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Proof> {
         dispatch!(self.backend(work)?, target => target.prove(entry, token, work, before, now).await)
     }
 
@@ -170,7 +209,8 @@ impl RemediationExecutor for CloudExecutor {
     /// Tries every target even if some fail, and returns the first error.
     async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
         let backends: Vec<Backend> = self.backends.values().cloned().collect();
-        let fences = futures::stream::iter(backends).map(|backend| async move { backend.fence(token).await });
+        let fences = futures::stream::iter(backends)
+            .map(|backend| async move { backend.fence(token).await });
         let ends: Vec<PortResult<()>> = fences.buffer_unordered(self.parallel).collect().await;
         ends.into_iter().collect()
     }

@@ -35,35 +35,60 @@ impl Http {
     /// Returns an error if TLS cannot be set up.
     pub(crate) fn new(remote: bool) -> Result<Self, CloudError> {
         let build = |builder: reqwest::ClientBuilder| {
-            builder.connect_timeout(CONNECT_TIMEOUT).build().map_err(|e| CloudError::new("the HTTP client", e.to_string()))
+            builder
+                .connect_timeout(CONNECT_TIMEOUT)
+                .build()
+                .map_err(|e| CloudError::new("the HTTP client", e.to_string()))
         };
         let remote = remote.then(|| build(picket_http::client())).transpose()?;
-        Ok(Self { remote, local: build(picket_http::client().no_proxy().tls_certs_only([]))? })
+        Ok(Self {
+            remote,
+            local: build(picket_http::client().no_proxy().tls_certs_only([]))?,
+        })
     }
 
     pub(crate) fn request(&self, method: reqwest::Method, url: &str) -> reqwest::RequestBuilder {
         let local = url.starts_with("http:") && is_local(url);
-        self.remote.as_ref().filter(|_| !local).unwrap_or(&self.local).request(method, url)
+        self.remote
+            .as_ref()
+            .filter(|_| !local)
+            .unwrap_or(&self.local)
+            .request(method, url)
     }
 
     /// Sends a request and reads the whole response within `limit`.
-    pub(crate) async fn send(&self, request: reqwest::RequestBuilder, limit: Duration) -> Result<Response, TransportError> {
+    pub(crate) async fn send(
+        &self,
+        request: reqwest::RequestBuilder,
+        limit: Duration,
+    ) -> Result<Response, TransportError> {
         let begun = Instant::now();
-        let response = tokio::time::timeout(limit, read(request)).await.unwrap_or(Err(TransportError::InTime));
+        let response = tokio::time::timeout(limit, read(request))
+            .await
+            .unwrap_or(Err(TransportError::InTime));
         // If the process was paused, the response may have been waiting for
         // long. Treat it as too late.
-        if begun.elapsed() > limit + CONNECT_TIMEOUT { Err(TransportError::InTime) } else { response }
+        if begun.elapsed() > limit + CONNECT_TIMEOUT {
+            Err(TransportError::InTime)
+        } else {
+            response
+        }
     }
 }
 
 /// Returns true for addresses of this machine and link-local addresses.
 pub(crate) fn is_local(url: &str) -> bool {
-    let Ok(url) = reqwest::Url::parse(url) else { return false };
+    let Ok(url) = reqwest::Url::parse(url) else {
+        return false;
+    };
     match url.host_str() {
         Some("localhost") => true,
         Some(host) => match host.trim_matches(['[', ']']).parse::<std::net::IpAddr>() {
             Ok(std::net::IpAddr::V4(ip)) => ip.is_loopback() || ip.is_link_local(),
-            Ok(std::net::IpAddr::V6(ip)) => ip.is_loopback() || ip == std::net::Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x23),
+            Ok(std::net::IpAddr::V6(ip)) => {
+                ip.is_loopback()
+                    || ip == std::net::Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x23)
+            }
             Err(_) => false,
         },
         None => false,
@@ -71,9 +96,13 @@ pub(crate) fn is_local(url: &str) -> bool {
 }
 
 async fn read(request: reqwest::RequestBuilder) -> Result<Response, TransportError> {
-    let response = picket_http::send(request, RESPONSE_MAX_BYTES).await.map_err(transport_error)?;
+    let response = picket_http::send(request, RESPONSE_MAX_BYTES)
+        .await
+        .map_err(transport_error)?;
     if response.is_truncated {
-        return Err(TransportError::Unknown("the response is too large".to_owned()));
+        return Err(TransportError::Unknown(
+            "the response is too large".to_owned(),
+        ));
     }
     Ok(response)
 }
@@ -95,11 +124,21 @@ mod tests {
 
     #[test]
     fn recognises_local_addresses() {
-        for local in ["http://localhost:1/", "http://127.0.0.1:8080/", "http://169.254.170.2/x", "http://[::1]/", "http://[fd00:ec2::23]/"]
-        {
+        for local in [
+            "http://localhost:1/",
+            "http://127.0.0.1:8080/",
+            "http://169.254.170.2/x",
+            "http://[::1]/",
+            "http://[fd00:ec2::23]/",
+        ] {
             assert!(is_local(local), "{local}");
         }
-        for remote in ["https://ecs.eu-west-1.amazonaws.com/", "http://169.254.169.254.example.com/", "http://10.0.0.1/", "nonsense"] {
+        for remote in [
+            "https://ecs.eu-west-1.amazonaws.com/",
+            "http://169.254.169.254.example.com/",
+            "http://10.0.0.1/",
+            "nonsense",
+        ] {
             assert!(!is_local(remote), "{remote}");
         }
     }

@@ -23,7 +23,9 @@ mod snapshot;
 mod validate;
 
 #[cfg(not(any(feature = "aws", feature = "azure")))]
-compile_error!("picket-clouds without a cloud does nothing: choose the feature `aws`, `azure` or both");
+compile_error!(
+    "picket-clouds without a cloud does nothing: choose the feature `aws`, `azure` or both"
+);
 
 #[cfg(feature = "aws")]
 mod aws;
@@ -35,5 +37,6 @@ pub use error::CloudError;
 pub use executor::CloudExecutor;
 pub use reader::CloudReader;
 pub use settings::{
-    AwsCredentialsFrom, AwsEndpoints, AwsSettings, AzureCredentialsFrom, AzureEndpoints, AzureSettings, CloudSettings, CloudTarget,
+    AwsCredentialsFrom, AwsEndpoints, AwsSettings, AzureCredentialsFrom, AzureEndpoints,
+    AzureSettings, CloudSettings, CloudTarget,
 };

@@ -6,14 +6,37 @@ use picket_core::ports::PortError;
 
 /// Returns the kind, location and name of a target, for example `EcsService eu-west-1/shop/cart`.
 pub(crate) fn object(target: &CloudTarget) -> ObjectRef {
-    let of = |kind: &str, namespace: String, name: &str| ObjectRef { kind: kind.to_owned(), namespace, name: name.to_owned() };
+    let of = |kind: &str, namespace: String, name: &str| ObjectRef {
+        kind: kind.to_owned(),
+        namespace,
+        name: name.to_owned(),
+    };
     match target {
-        CloudTarget::Ecs { region, cluster, service } => of("EcsService", format!("{region}/{cluster}"), service),
+        CloudTarget::Ecs {
+            region,
+            cluster,
+            service,
+        } => of("EcsService", format!("{region}/{cluster}"), service),
         CloudTarget::Asg { region, group } => of("AutoScalingGroup", region.clone(), group),
-        CloudTarget::AksPool { subscription, resource_group, cluster, pool } => {
-            of("AksAgentPool", format!("{subscription}/{resource_group}/{cluster}"), pool)
-        }
-        CloudTarget::Vmss { subscription, resource_group, name } => of("VmScaleSet", format!("{subscription}/{resource_group}"), name),
+        CloudTarget::AksPool {
+            subscription,
+            resource_group,
+            cluster,
+            pool,
+        } => of(
+            "AksAgentPool",
+            format!("{subscription}/{resource_group}/{cluster}"),
+            pool,
+        ),
+        CloudTarget::Vmss {
+            subscription,
+            resource_group,
+            name,
+        } => of(
+            "VmScaleSet",
+            format!("{subscription}/{resource_group}"),
+            name,
+        ),
     }
 }
 

@@ -28,7 +28,12 @@ pub(crate) enum Change {
 ///
 /// # Errors
 /// Returns why the resource does not allow it, or that it is already in the desired state.
-pub(crate) fn change(work: &Work, at: &ObjectRef, target: &CloudTarget, read: &Snapshot) -> Result<Change, String> {
+pub(crate) fn change(
+    work: &Work,
+    at: &ObjectRef,
+    target: &CloudTarget,
+    read: &Snapshot,
+) -> Result<Change, String> {
     if let Some(why) = read.hands_off.as_ref().or(read.busy.as_ref()) {
         return Err(why.clone());
     }
@@ -36,15 +41,24 @@ pub(crate) fn change(work: &Work, at: &ObjectRef, target: &CloudTarget, read: &S
         Work::Do { action } => forward(action, target, read)?,
         Work::Undo { action, receipt } => backward(action, at, receipt, read)?,
     };
-    let Change::Size(size) = change else { return read.restart_is_held.clone().map_or(Ok(change), Err) };
+    let Change::Size(size) = change else {
+        return read.restart_is_held.clone().map_or(Ok(change), Err);
+    };
     if let Some(why) = &read.size_is_held {
         return Err(why.clone());
     }
     if size == read.size {
         return Err("already in the desired state".to_owned());
     }
-    let (low, high) = (read.size_min.unwrap_or(0), read.size_max.unwrap_or(u32::MAX));
-    if (low..=high).contains(&size) { Ok(change) } else { Err(format!("{size} is not within its bounds, {low} to {high}")) }
+    let (low, high) = (
+        read.size_min.unwrap_or(0),
+        read.size_max.unwrap_or(u32::MAX),
+    );
+    if (low..=high).contains(&size) {
+        Ok(change)
+    } else {
+        Err(format!("{size} is not within its bounds, {low} to {high}"))
+    }
 }
 
 fn forward(action: &Action, target: &CloudTarget, read: &Snapshot) -> Result<Change, String> {
@@ -53,12 +67,19 @@ fn forward(action: &Action, target: &CloudTarget, read: &Snapshot) -> Result<Cha
             // The action was evaluated as scaling up or down. With the opposite direction, it would
             // be a different action.
             if *replicas != read.size && (replicas > from) != (*replicas > read.size) {
-                return Err(format!("it has {} instances, not {from} as when this was proposed", read.size));
+                return Err(format!(
+                    "it has {} instances, not {from} as when this was proposed",
+                    read.size
+                ));
             }
             Ok(Change::Size(*replicas))
         }
         Remediation::RolloutRestart => restart(target),
-        other => Err(format!("{} is not possible here; {}", other.kind(), supported_actions(target))),
+        other => Err(format!(
+            "{} is not possible here; {}",
+            other.kind(),
+            supported_actions(target)
+        )),
     }
 }
 
@@ -66,13 +87,15 @@ fn restart(target: &CloudTarget) -> Result<Change, String> {
     match target {
         CloudTarget::Ecs { .. } | CloudTarget::Asg { .. } => Ok(Change::Restart),
         CloudTarget::AksPool { .. } => Err(format!(
-            "an agent pool cannot be restarted: restart its workloads through their cluster's API; {}",
+            "an agent pool cannot be restarted: restart its workloads through their cluster's \
+             API; {}",
             supported_actions(target)
         )),
         // A restart request has no version condition and does not expire, so nothing could stop a
         // delayed copy of it (docs/clouds.md).
         CloudTarget::Vmss { .. } => Err(format!(
-            "restarting a scale set stops all instances at once, and a delayed restart request cannot be fenced; {}",
+            "restarting a scale set stops all instances at once, and a delayed restart request \
+             cannot be fenced; {}",
             supported_actions(target)
         )),
     }
@@ -80,34 +103,57 @@ fn restart(target: &CloudTarget) -> Result<Change, String> {
 
 fn supported_actions(target: &CloudTarget) -> &'static str {
     match target {
-        CloudTarget::Ecs { .. } => "supported actions: scale and rollout_restart; change images, memory and CPU in the task definition",
-        CloudTarget::Asg { .. } => "supported actions: scale and rollout_restart; change images and instance sizes in the launch template",
+        CloudTarget::Ecs { .. } => {
+            "supported actions: scale and rollout_restart; change images, memory and CPU in the \
+             task definition"
+        }
+        CloudTarget::Asg { .. } => {
+            "supported actions: scale and rollout_restart; change images and instance sizes in the \
+             launch template"
+        }
         CloudTarget::AksPool { .. } => "supported action: scale",
-        CloudTarget::Vmss { .. } => "supported action: scale; to replace instances, scale out and then in again",
+        CloudTarget::Vmss { .. } => {
+            "supported action: scale; to replace instances, scale out and then in again"
+        }
     }
 }
 
 /// Plans an undo [M5]: the action's stamp and every value that it wrote must be
 /// present in this reading.
-fn backward(action: &Action, at: &ObjectRef, receipt: &Receipt, read: &Snapshot) -> Result<Change, String> {
+fn backward(
+    action: &Action,
+    at: &ObjectRef,
+    receipt: &Receipt,
+    read: &Snapshot,
+) -> Result<Change, String> {
     if action.kind().reversibility() == Reversibility::None {
         return Err(format!("{} cannot be undone", action.kind()));
     }
     if receipt.object != *at {
         return Err("the receipt belongs to another object".to_owned());
     }
-    if !receipt.after.get(ACTION_ID).is_some_and(Value::is_string) || !receipt.after.contains_key(SIZE) {
+    if !receipt.after.get(ACTION_ID).is_some_and(Value::is_string)
+        || !receipt.after.contains_key(SIZE)
+    {
         return Err("the receipt has no stamp or no size".to_owned());
     }
     let existing = serde_json::to_value(read).map_err(|e| e.to_string())?;
     for (pointer, left) in &receipt.after {
         let actual = existing.pointer(pointer).unwrap_or(&Value::Null);
         if actual != left {
-            return Err(format!("{pointer} was changed by another writer: it is {actual}, but the action set it to {left}"));
+            return Err(format!(
+                "{pointer} was changed by another writer: it is {actual}, but the action set it \
+                 to {left}"
+            ));
         }
     }
-    let size = receipt.before.get(SIZE).and_then(Value::as_u64).and_then(|size| u32::try_from(size).ok());
-    size.map(Change::Size).ok_or_else(|| "the receipt does not contain the previous size".to_owned())
+    let size = receipt
+        .before
+        .get(SIZE)
+        .and_then(Value::as_u64)
+        .and_then(|size| u32::try_from(size).ok());
+    size.map(Change::Size)
+        .ok_or_else(|| "the receipt does not contain the previous size".to_owned())
 }
 
 /// The result of a change. `rollout` is the id of the restart, if known.
@@ -123,15 +169,29 @@ pub(crate) struct AppliedChange<'a> {
 
 /// Builds the receipt of a change.
 pub(crate) fn receipt(made: AppliedChange<'_>) -> Receipt {
-    let AppliedChange { at, entry, before, change, rollout, versions, now } = made;
+    let AppliedChange {
+        at,
+        entry,
+        before,
+        change,
+        rollout,
+        versions,
+        now,
+    } = made;
     let (pointer, was, is) = match change {
         Change::Size(size) => (SIZE, json!(before.size), json!(size)),
         Change::Restart => (ROLLOUT, json!(before.rollout), json!(rollout)),
     };
     Receipt {
         object: at.clone(),
-        before: BTreeMap::from([(pointer.to_owned(), was), (ACTION_ID.to_owned(), json!(before.action_id))]),
-        after: BTreeMap::from([(pointer.to_owned(), is), (ACTION_ID.to_owned(), json!(entry.as_str()))]),
+        before: BTreeMap::from([
+            (pointer.to_owned(), was),
+            (ACTION_ID.to_owned(), json!(before.action_id)),
+        ]),
+        after: BTreeMap::from([
+            (pointer.to_owned(), is),
+            (ACTION_ID.to_owned(), json!(entry.as_str())),
+        ]),
         resource_version_before: versions.0,
         resource_version_after: versions.1,
         applied_at: now,
@@ -145,14 +205,20 @@ pub(crate) fn shows_effect(change: Change, before: &Snapshot, current: &Snapshot
     match change {
         Change::Size(size) => current.size == size,
         // A new rollout with another template is a deployment by someone else.
-        Change::Restart => current.rollout.is_some() && current.rollout != before.rollout && current.template == before.template,
+        Change::Restart => {
+            current.rollout.is_some()
+                && current.rollout != before.rollout
+                && current.template == before.template
+        }
     }
 }
 
 /// Returns a fence that no write of `claim` can pass. The tokens of a scope strictly increase (I2),
 /// so the next claim has at least this token.
 pub(crate) fn fence_above(claim: FencingToken, existing: Option<FencingToken>) -> FencingToken {
-    existing.unwrap_or_default().max(FencingToken(claim.0.saturating_add(1)))
+    existing
+        .unwrap_or_default()
+        .max(FencingToken(claim.0.saturating_add(1)))
 }
 
 #[cfg(test)]
@@ -161,19 +227,38 @@ mod tests {
     use picket_core::ids::ServiceId;
 
     fn ecs() -> CloudTarget {
-        CloudTarget::Ecs { region: "r".into(), cluster: "c".into(), service: "s".into() }
+        CloudTarget::Ecs {
+            region: "r".into(),
+            cluster: "c".into(),
+            service: "s".into(),
+        }
     }
 
     fn vmss() -> CloudTarget {
-        CloudTarget::Vmss { subscription: "s".into(), resource_group: "g".into(), name: "n".into() }
+        CloudTarget::Vmss {
+            subscription: "s".into(),
+            resource_group: "g".into(),
+            name: "n".into(),
+        }
     }
 
     fn read() -> Snapshot {
-        Snapshot { id: "arn".into(), size: 3, size_max: Some(10), rollout: Some("d1".into()), ..Snapshot::default() }
+        Snapshot {
+            id: "arn".into(),
+            size: 3,
+            size_max: Some(10),
+            rollout: Some("d1".into()),
+            ..Snapshot::default()
+        }
     }
 
     fn act(remediation: Remediation) -> Work {
-        Work::Do { action: Action { service: ServiceId::new("east", "shop", "cart"), remediation } }
+        Work::Do {
+            action: Action {
+                service: ServiceId::new("east", "shop", "cart"),
+                remediation,
+            },
+        }
     }
 
     fn decide(work: &Work, target: &CloudTarget, read: &Snapshot) -> Result<Change, String> {
@@ -187,24 +272,58 @@ mod tests {
     #[test]
     fn scale_checks_direction_and_bounds() {
         assert_eq!(decide(&scale(5, 3), &ecs(), &read()), Ok(Change::Size(5)));
-        for (work, word) in [(scale(3, 2), "already"), (scale(2, 1), "not 1"), (scale(11, 3), "bounds")] {
-            assert!(decide(&work, &ecs(), &read()).unwrap_err().contains(word), "{work:?}");
+        for (work, word) in [
+            (scale(3, 2), "already"),
+            (scale(2, 1), "not 1"),
+            (scale(11, 3), "bounds"),
+        ] {
+            assert!(
+                decide(&work, &ecs(), &read()).unwrap_err().contains(word),
+                "{work:?}"
+            );
         }
-        let held = Snapshot { size_is_held: Some("an autoscaler sets it".into()), ..read() };
-        assert!(decide(&scale(5, 3), &ecs(), &held).unwrap_err().contains("autoscaler"));
-        assert_eq!(decide(&act(Remediation::RolloutRestart), &ecs(), &held), Ok(Change::Restart));
-        let steep = Snapshot { restart_is_held: Some("all at once".into()), ..read() };
+        let held = Snapshot {
+            size_is_held: Some("an autoscaler sets it".into()),
+            ..read()
+        };
+        assert!(
+            decide(&scale(5, 3), &ecs(), &held)
+                .unwrap_err()
+                .contains("autoscaler")
+        );
+        assert_eq!(
+            decide(&act(Remediation::RolloutRestart), &ecs(), &held),
+            Ok(Change::Restart)
+        );
+        let steep = Snapshot {
+            restart_is_held: Some("all at once".into()),
+            ..read()
+        };
         assert!(decide(&act(Remediation::RolloutRestart), &ecs(), &steep).is_err());
         assert_eq!(decide(&scale(5, 3), &ecs(), &steep), Ok(Change::Size(5)));
-        let busy = Snapshot { busy: Some("a deployment is in progress".into()), ..read() };
+        let busy = Snapshot {
+            busy: Some("a deployment is in progress".into()),
+            ..read()
+        };
         assert!(decide(&act(Remediation::RolloutRestart), &ecs(), &busy).is_err());
     }
 
     #[test]
     fn refusal_lists_supported_actions() {
-        assert!(decide(&act(Remediation::RolloutRestart), &vmss(), &read()).unwrap_err().contains("supported action: scale"));
-        let container = Remediation::SetMemoryLimit { container: "c".into(), limit_bytes: 1 };
-        assert!(decide(&act(container), &ecs(), &read()).unwrap_err().contains("task definition"));
+        assert!(
+            decide(&act(Remediation::RolloutRestart), &vmss(), &read())
+                .unwrap_err()
+                .contains("supported action: scale")
+        );
+        let container = Remediation::SetMemoryLimit {
+            container: "c".into(),
+            limit_bytes: 1,
+        };
+        assert!(
+            decide(&act(container), &ecs(), &read())
+                .unwrap_err()
+                .contains("task definition")
+        );
         assert!(decide(&act(Remediation::Quarantine), &ecs(), &read()).is_err());
     }
 
@@ -223,26 +342,64 @@ mod tests {
             now: Timestamp(0),
         };
         let receipt = receipt(made);
-        let Work::Do { action } = scale(5, 3) else { unreachable!() };
-        let undo = |receipt: &Receipt| Work::Undo { action: action.clone(), receipt: receipt.clone() };
-        let existing = Snapshot { size: 5, action_id: Some("act-1".into()), ..read() };
-        assert_eq!(decide(&undo(&receipt), &ecs(), &existing), Ok(Change::Size(3)));
-        for changed in [Snapshot { size: 6, ..existing.clone() }, Snapshot { action_id: None, ..existing.clone() }] {
-            assert!(decide(&undo(&receipt), &ecs(), &changed).unwrap_err().contains("another writer"));
+        let Work::Do { action } = scale(5, 3) else {
+            unreachable!()
+        };
+        let undo = |receipt: &Receipt| Work::Undo {
+            action: action.clone(),
+            receipt: receipt.clone(),
+        };
+        let existing = Snapshot {
+            size: 5,
+            action_id: Some("act-1".into()),
+            ..read()
+        };
+        assert_eq!(
+            decide(&undo(&receipt), &ecs(), &existing),
+            Ok(Change::Size(3))
+        );
+        for changed in [
+            Snapshot {
+                size: 6,
+                ..existing.clone()
+            },
+            Snapshot {
+                action_id: None,
+                ..existing.clone()
+            },
+        ] {
+            assert!(
+                decide(&undo(&receipt), &ecs(), &changed)
+                    .unwrap_err()
+                    .contains("another writer")
+            );
         }
         let mut unstamped = receipt.clone();
         unstamped.after.remove(ACTION_ID);
         assert!(decide(&undo(&unstamped), &ecs(), &existing).is_err());
-        let other = Receipt { object: ObjectRef::default(), ..receipt };
+        let other = Receipt {
+            object: ObjectRef::default(),
+            ..receipt
+        };
         assert!(decide(&undo(&other), &ecs(), &existing).is_err());
     }
 
     #[cfg(feature = "aws")]
     #[test]
     fn rollout_with_other_template_is_not_our_restart() {
-        let after = Snapshot { rollout: Some("d2".into()), ..read() };
+        let after = Snapshot {
+            rollout: Some("d2".into()),
+            ..read()
+        };
         assert!(shows_effect(Change::Restart, &read(), &after));
         assert!(!shows_effect(Change::Restart, &read(), &read()));
-        assert!(!shows_effect(Change::Restart, &read(), &Snapshot { template: Some("t2".into()), ..after }));
+        assert!(!shows_effect(
+            Change::Restart,
+            &read(),
+            &Snapshot {
+                template: Some("t2".into()),
+                ..after
+            }
+        ));
     }
 }

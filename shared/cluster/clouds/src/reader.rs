@@ -31,8 +31,14 @@ impl CloudReader {
     /// # Errors
     /// Same as [`CloudExecutor::new`].
     pub fn new(cluster: &ClusterName, settings: &CloudSettings) -> Result<Self, CloudError> {
-        let nodes = settings.targets.iter().filter(|(_, target)| matches!(target, CloudTarget::AksPool { .. }));
-        Ok(Self { executor: CloudExecutor::new(cluster, settings)?, nodes: nodes.map(|(service, _)| service.clone()).collect() })
+        let nodes = settings
+            .targets
+            .iter()
+            .filter(|(_, target)| matches!(target, CloudTarget::AksPool { .. }));
+        Ok(Self {
+            executor: CloudExecutor::new(cluster, settings)?,
+            nodes: nodes.map(|(service, _)| service.clone()).collect(),
+        })
     }
 }
 
@@ -44,18 +50,37 @@ impl ClusterReader for CloudReader {
         reserved: &BTreeMap<EntryId, u32>,
         _targets: &BTreeSet<ServiceId>,
     ) -> PortResult<Vec<(ServiceId, ServiceFacts, Readings)>> {
-        let reads =
-            futures::stream::iter(self.executor.backends()).map(|(service, backend)| async move { (service, backend.snapshot().await) });
-        let mut ends: Vec<(ServiceId, PortResult<Option<Snapshot>>)> = reads.buffer_unordered(self.executor.parallel()).collect().await;
+        let reads = futures::stream::iter(self.executor.backends())
+            .map(|(service, backend)| async move { (service, backend.snapshot().await) });
+        let mut ends: Vec<(ServiceId, PortResult<Option<Snapshot>>)> = reads
+            .buffer_unordered(self.executor.parallel())
+            .collect()
+            .await;
         ends.sort_by(|a, b| a.0.cmp(&b.0));
         let mut services = Vec::with_capacity(ends.len());
         for (service, end) in ends {
             match end {
                 Ok(Some(snapshot)) => {
-                    let readings = Readings { replicas_desired: Some(snapshot.size), ..Readings::default() };
-                    let is_nodes = self.nodes.contains(&format!("{}/{}", service.namespace, service.name));
-                    let guard = if is_nodes { Guard::Unknown } else { Guard::Free };
-                    services.push((service, ServiceFacts { guard, ..facts(&snapshot, reserved) }, readings));
+                    let readings = Readings {
+                        replicas_desired: Some(snapshot.size),
+                        ..Readings::default()
+                    };
+                    let is_nodes = self
+                        .nodes
+                        .contains(&format!("{}/{}", service.namespace, service.name));
+                    let guard = if is_nodes {
+                        Guard::Unknown
+                    } else {
+                        Guard::Free
+                    };
+                    services.push((
+                        service,
+                        ServiceFacts {
+                            guard,
+                            ..facts(&snapshot, reserved)
+                        },
+                        readings,
+                    ));
                 }
                 Ok(None) | Err(PortError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
@@ -73,13 +98,21 @@ impl ClusterReader for CloudReader {
 /// count as running unless an operation is in progress.
 fn facts(snapshot: &Snapshot, reserved: &BTreeMap<EntryId, u32>) -> ServiceFacts {
     let desired = snapshot.size.min(PODS_MAX);
-    let running = snapshot.running.unwrap_or(if snapshot.busy.is_some() { 0 } else { desired }).min(PODS_MAX);
-    let own = snapshot.action_id.as_deref().and_then(|entry| reserved.get(&EntryId::from(entry)));
+    let running = snapshot
+        .running
+        .unwrap_or(if snapshot.busy.is_some() { 0 } else { desired })
+        .min(PODS_MAX);
+    let own = snapshot
+        .action_id
+        .as_deref()
+        .and_then(|entry| reserved.get(&EntryId::from(entry)));
     ServiceFacts {
         ready: running,
         total: running,
         desired,
-        disrupted_by_others: desired.saturating_sub(running).saturating_sub(own.copied().unwrap_or(0)),
+        disrupted_by_others: desired
+            .saturating_sub(running)
+            .saturating_sub(own.copied().unwrap_or(0)),
         tier: TIER_UNKNOWN,
         foreign_rollout: snapshot.busy.is_some() && own.is_none(),
         protected: snapshot.hands_off.is_some(),
@@ -101,12 +134,34 @@ mod tests {
             action_id: Some("act-1".into()),
             ..Snapshot::default()
         };
-        for (reserved, others, foreign) in [(&[][..], 3, true), (&[("act-1", 2)], 1, false), (&[("act-2", 2)], 3, true)] {
-            let reserved = reserved.iter().map(|(entry, pods)| (EntryId::from(*entry), *pods)).collect();
+        for (reserved, others, foreign) in [
+            (&[][..], 3, true),
+            (&[("act-1", 2)], 1, false),
+            (&[("act-2", 2)], 3, true),
+        ] {
+            let reserved = reserved
+                .iter()
+                .map(|(entry, pods)| (EntryId::from(*entry), *pods))
+                .collect();
             let facts = facts(&snapshot, &reserved);
-            assert_eq!((facts.ready, facts.desired, facts.disrupted_by_others, facts.foreign_rollout), (7, 10, others, foreign));
+            assert_eq!(
+                (
+                    facts.ready,
+                    facts.desired,
+                    facts.disrupted_by_others,
+                    facts.foreign_rollout
+                ),
+                (7, 10, others, foreign)
+            );
         }
-        let idle = Snapshot { size: 4, ..Snapshot::default() };
-        assert_eq!(facts(&idle, &BTreeMap::new()).ready, 4, "the cloud does not report running instances");
+        let idle = Snapshot {
+            size: 4,
+            ..Snapshot::default()
+        };
+        assert_eq!(
+            facts(&idle, &BTreeMap::new()).ready,
+            4,
+            "the cloud does not report running instances"
+        );
     }
 }

@@ -11,12 +11,20 @@ const FILE_MAX_BYTES: u64 = 64 << 10;
 /// The error contains the path, but never the content.
 pub(crate) async fn read_file(path: &std::path::Path) -> Result<String, String> {
     let failed = |why: &dyn fmt::Display| format!("{}: {why}", path.display());
-    let size = tokio::fs::metadata(path).await.map_err(|e| failed(&e))?.len();
+    let size = tokio::fs::metadata(path)
+        .await
+        .map_err(|e| failed(&e))?
+        .len();
     if size > FILE_MAX_BYTES {
-        return Err(failed(&format_args!("{size} bytes are too many for a secret")));
+        return Err(failed(&format_args!(
+            "{size} bytes are too many for a secret"
+        )));
     }
     let bytes = tokio::fs::read(path).await.map_err(|e| failed(&e))?;
-    Ok(picket_files::text::decode(&bytes).map_err(|e| failed(&e))?.trim().to_owned())
+    Ok(picket_files::text::decode(&bytes)
+        .map_err(|e| failed(&e))?
+        .trim()
+        .to_owned())
 }
 
 #[cfg(test)]
@@ -31,6 +39,11 @@ mod tests {
         std::fs::write(&long, vec![b'a'; 70_000]).unwrap();
         assert_eq!(read_file(&good).await.as_deref(), Ok("abc"));
         assert!(read_file(&long).await.is_err());
-        assert!(read_file(&dir.path().join("none")).await.unwrap_err().contains("none"));
+        assert!(
+            read_file(&dir.path().join("none"))
+                .await
+                .unwrap_err()
+                .contains("none")
+        );
     }
 }

@@ -9,7 +9,8 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct CloudSettings {
-    /// The cloud resource of each service, keyed by the service's `NAMESPACE/NAME`. Two services cannot share a resource.
+    /// The cloud resource of each service, keyed by the service's `NAMESPACE/NAME`. Two services
+    /// cannot share a resource.
     pub targets: BTreeMap<String, CloudTarget>,
     /// Connection settings for AWS.
     pub aws: AwsSettings,
@@ -17,7 +18,8 @@ pub struct CloudSettings {
     pub azure: AzureSettings,
     /// Deadline of one request, in ms.
     pub timeout_ms: u64,
-    /// Deadline of one action, including all of its requests, in ms. At most `timing.write_timeout`.
+    /// Deadline of one action, including all of its requests, in ms. At most
+    /// `timing.write_timeout`.
     pub write_timeout_ms: u64,
     /// How many targets are fenced at the same time, 1 to 32.
     pub parallel: usize,
@@ -37,7 +39,9 @@ impl Default for CloudSettings {
 }
 
 /// The cloud resource that runs a service.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum CloudTarget {
     /// A service of AWS Elastic Container Service.
@@ -84,11 +88,15 @@ pub enum CloudTarget {
 pub struct AwsSettings {
     /// Where the credentials come from.
     pub credentials: AwsCredentialsFrom,
-    /// How long AWS accepts a request after it was signed, in seconds (300 to 3600). AWS documents five minutes, but error messages of some services state fifteen. Picket confirms a fence only after this time has passed.
+    /// How long AWS accepts a request after it was signed, in seconds (300 to 3600). AWS documents
+    /// five minutes, but error messages of some services state fifteen. Picket confirms a fence
+    /// only after this time has passed.
     pub signature_life_s: u64,
-    /// How long one proof or fence call waits for signatures to expire, in seconds. With 0, the call returns immediately.
+    /// How long one proof or fence call waits for signatures to expire, in seconds. With 0, the
+    /// call returns immediately.
     pub patience_s: u64,
-    /// Percentage of the group that stays healthy during an instance refresh. Must be 75 to 100, because Picket reserves a quarter of the instances for a restart.
+    /// Percentage of the group that stays healthy during an instance refresh. Must be 75 to 100,
+    /// because Picket reserves a quarter of the instances for a restart.
     pub min_healthy_percentage: u8,
     /// Overrides for the AWS endpoints.
     pub endpoints: AwsEndpoints,
@@ -110,7 +118,8 @@ impl Default for AwsSettings {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum AwsCredentialsFrom {
-    /// Uses the first source that the environment provides: access keys, web identity, or the container endpoint. Falls back to instance metadata.
+    /// Uses the first source that the environment provides: access keys, web identity, or the
+    /// container endpoint. Falls back to instance metadata.
     #[default]
     Automatic,
     /// `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN`.

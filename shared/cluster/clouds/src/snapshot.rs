@@ -47,9 +47,24 @@ impl Snapshot {
     /// Returns a digest of everything that an action depends on, as the version of resources
     /// without one. Status fields are excluded.
     pub(crate) fn fingerprint(&self, fence: Option<FencingToken>) -> String {
-        let bounds = (self.size, self.size_min, self.size_max, &self.restart_is_held);
-        let plain = (bounds, &self.rollout, &self.template, &self.action_id, self.token, fence);
+        let bounds = (
+            self.size,
+            self.size_min,
+            self.size_max,
+            &self.restart_is_held,
+        );
+        let plain = (
+            bounds,
+            &self.rollout,
+            &self.template,
+            &self.action_id,
+            self.token,
+            fence,
+        );
         // Serialising these types cannot fail. If it did, the error message would match no digest.
-        serde_json::to_vec(&plain).map_or_else(|e| e.to_string(), |bytes| picket_core::action::Digest::of(&bytes).0)
+        serde_json::to_vec(&plain).map_or_else(
+            |e| e.to_string(),
+            |bytes| picket_core::action::Digest::of(&bytes).0,
+        )
     }
 }

@@ -41,6 +41,11 @@ pub fn claimed(entry: &str, work: &Work, token: u64) -> ClaimedAction {
         act_deadline: NOW.plus_ms(30_000),
         token,
     };
-    ClaimedAction::confirm(&Permit::sign(permit, &key), &ClaimConfirmation::sign(claim, &key), 1, &key.verifying_key())
-        .expect("signed with one key")
+    ClaimedAction::confirm(
+        &Permit::sign(permit, &key),
+        &ClaimConfirmation::sign(claim, &key),
+        1,
+        &key.verifying_key(),
+    )
+    .expect("signed with one key")
 }

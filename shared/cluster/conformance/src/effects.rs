@@ -5,47 +5,99 @@ use picket_core::ports::{PortError, RemediationExecutor as _};
 
 pub(crate) async fn preparing_changes_nothing<S: Sink>(sink: &S) {
     let before = (sink.state().await, sink.changes().await);
-    let first = sink.executor().prepare(&sink.act()).await.expect("prepare succeeds");
-    let again = sink.executor().prepare(&sink.act()).await.expect("prepare can be repeated");
+    let first = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare succeeds");
+    let again = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare can be repeated");
     assert_eq!((sink.state().await, sink.changes().await), before);
-    assert_eq!(first.digest(), again.digest(), "an unchanged target has the same digest");
+    assert_eq!(
+        first.digest(),
+        again.digest(),
+        "an unchanged target has the same digest"
+    );
 }
 
 pub(crate) async fn happens_once<S: Sink>(sink: &S) {
     let (untouched, changes) = (sink.state().await, sink.changes().await);
-    let before = sink.executor().prepare(&sink.act()).await.expect("prepare succeeds");
+    let before = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare succeeds");
     let claim = claimed("act-1", &sink.act(), 7);
-    let receipt = sink.executor().execute(&claim, &before, NOW).await.expect("execute succeeds");
+    let receipt = sink
+        .executor()
+        .execute(&claim, &before, NOW)
+        .await
+        .expect("execute succeeds");
     let made = sink.state().await;
     assert_ne!(made, untouched);
     assert_eq!(sink.changes().await, changes + 1);
-    assert_ne!(receipt.before, receipt.after, "the receipt says what was changed");
+    assert_ne!(
+        receipt.before, receipt.after,
+        "the receipt says what was changed"
+    );
     assert_eq!(receipt.resource_version_before, before.resource_version);
     assert_eq!(receipt.applied_at, NOW);
     // The same write arrives a second time. Whatever the executor answers, nothing may change.
     match sink.executor().execute(&claim, &before, NOW).await {
         Err(PortError::Conflict { .. } | PortError::Refused { .. }) => {}
-        Ok(again) => assert_eq!(again, receipt, "a successful retry returns the first receipt"),
-        Err(other) => panic!("a retry must be refused, conflict or return the first receipt, but got: {other}"),
+        Ok(again) => assert_eq!(
+            again, receipt,
+            "a successful retry returns the first receipt"
+        ),
+        Err(other) => panic!(
+            "a retry must be refused, conflict or return the first receipt, but got: {other}"
+        ),
     }
-    assert_eq!((sink.state().await, sink.changes().await), (made, changes + 1), "a second copy changed something");
+    assert_eq!(
+        (sink.state().await, sink.changes().await),
+        (made, changes + 1),
+        "a second copy changed something"
+    );
 }
 
 pub(crate) async fn rejects_no_op<S: Sink>(sink: &S) {
     if sink.act().action().kind().reversibility() == picket_core::action::Reversibility::None {
         return; // A restart can always be done again.
     }
-    let before = sink.executor().prepare(&sink.act()).await.expect("prepare succeeds");
-    sink.executor().execute(&claimed("act-1", &sink.act(), 7), &before, NOW).await.expect("execute succeeds");
+    let before = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare succeeds");
+    sink.executor()
+        .execute(&claimed("act-1", &sink.act(), 7), &before, NOW)
+        .await
+        .expect("execute succeeds");
     let answer = sink.executor().prepare(&sink.act()).await;
-    assert!(matches!(answer, Err(PortError::Refused { .. })), "already in the desired state: {answer:?}");
+    assert!(
+        matches!(answer, Err(PortError::Refused { .. })),
+        "already in the desired state: {answer:?}"
+    );
 }
 
 pub(crate) async fn conflicts_with_concurrent_change<S: Sink>(sink: &S) {
-    let before = sink.executor().prepare(&sink.act()).await.expect("prepare succeeds");
+    let before = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare succeeds");
     sink.change_externally().await;
     let theirs = (sink.state().await, sink.changes().await);
-    let answer = sink.executor().execute(&claimed("act-1", &sink.act(), 7), &before, NOW).await;
-    assert!(matches!(answer, Err(PortError::Conflict { .. })), "{answer:?}");
+    let answer = sink
+        .executor()
+        .execute(&claimed("act-1", &sink.act(), 7), &before, NOW)
+        .await;
+    assert!(
+        matches!(answer, Err(PortError::Conflict { .. })),
+        "{answer:?}"
+    );
     assert_eq!((sink.state().await, sink.changes().await), theirs);
 }

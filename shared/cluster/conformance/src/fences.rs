@@ -6,35 +6,82 @@ use picket_core::ports::{PortError, RemediationExecutor as _, TargetSnapshot};
 use picket_core::scope::FencingToken;
 
 pub(crate) async fn fence_rejects_lower_tokens<S: Sink>(sink: &S) {
-    let before = sink.executor().prepare(&sink.act()).await.expect("prepare succeeds");
+    let before = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare succeeds");
     let state = (sink.state().await, sink.changes().await);
     for token in [9, 8, 9] {
-        sink.executor().fence(&sink.act(), FencingToken(token)).await.expect("an equal or lower fence is not an error");
+        sink.executor()
+            .fence(&sink.act(), FencingToken(token))
+            .await
+            .expect("an equal or lower fence is not an error");
     }
-    assert_eq!((sink.state().await, sink.changes().await), state, "a fence changes nothing else");
+    assert_eq!(
+        (sink.state().await, sink.changes().await),
+        state,
+        "a fence changes nothing else"
+    );
     lower_is_refused_and_higher_lands(sink, &before).await;
 }
 
 pub(crate) async fn fence_all_rejects_lower_tokens<S: Sink>(sink: &S) {
-    let before = sink.executor().prepare(&sink.act()).await.expect("prepare succeeds");
+    let before = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare succeeds");
     let state = (sink.state().await, sink.changes().await);
     for _ in 0..2 {
-        sink.executor().fence_all(FencingToken(9)).await.expect("a repeated fence is not an error");
+        sink.executor()
+            .fence_all(FencingToken(9))
+            .await
+            .expect("a repeated fence is not an error");
     }
-    assert_eq!((sink.state().await, sink.changes().await), state, "a fence changes nothing else");
+    assert_eq!(
+        (sink.state().await, sink.changes().await),
+        state,
+        "a fence changes nothing else"
+    );
     lower_is_refused_and_higher_lands(sink, &before).await;
 }
 
 async fn lower_is_refused_and_higher_lands<S: Sink>(sink: &S, before: &TargetSnapshot) {
     let state = (sink.state().await, sink.changes().await);
-    let refused = |answer: &Result<_, PortError>| matches!(answer, Err(PortError::Conflict { .. } | PortError::Refused { .. }));
-    let late = sink.executor().execute(&claimed("act-1", &sink.act(), 7), before, NOW).await;
+    let refused = |answer: &Result<_, PortError>| {
+        matches!(
+            answer,
+            Err(PortError::Conflict { .. } | PortError::Refused { .. })
+        )
+    };
+    let late = sink
+        .executor()
+        .execute(&claimed("act-1", &sink.act(), 7), before, NOW)
+        .await;
     assert!(refused(&late), "read before the fence: {late:?}");
-    let fresh = sink.executor().prepare(&sink.act()).await.expect("prepare still succeeds");
-    let lower = sink.executor().execute(&claimed("act-2", &sink.act(), 8), &fresh, NOW).await;
-    assert!(refused(&lower), "read after the fence, under a lower token: {lower:?}");
+    let fresh = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare still succeeds");
+    let lower = sink
+        .executor()
+        .execute(&claimed("act-2", &sink.act(), 8), &fresh, NOW)
+        .await;
+    assert!(
+        refused(&lower),
+        "read after the fence, under a lower token: {lower:?}"
+    );
     assert_eq!((sink.state().await, sink.changes().await), state);
-    let fresh = sink.executor().prepare(&sink.act()).await.expect("prepare still succeeds");
-    sink.executor().execute(&claimed("act-3", &sink.act(), 10), &fresh, NOW).await.expect("its token is above the fence");
+    let fresh = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare still succeeds");
+    sink.executor()
+        .execute(&claimed("act-3", &sink.act(), 10), &fresh, NOW)
+        .await
+        .expect("its token is above the fence");
     assert_eq!(sink.changes().await, state.1 + 1);
 }

@@ -1,7 +1,9 @@
 //! Tests that every executor must pass, whether it writes to the API of a cluster, a git repository
 //! or a cloud.
 //!
-//! A [`Sink`] is a target with one action that can be carried out there. The suite executes the action, drops responses and simulates other writers. After every step it uses a new executor, as after a crash. It checks the result in the sink itself and never relies on the executor.
+//! A [`Sink`] is a target with one action that can be carried out there. The suite executes the
+//! action, drops responses and simulates other writers. After every step it uses a new executor, as
+//! after a crash. It checks the result in the sink itself and never relies on the executor.
 
 mod claimed;
 mod effects;

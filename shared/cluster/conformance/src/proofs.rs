@@ -8,24 +8,52 @@ use picket_core::scope::FencingToken;
 const TOKEN: u64 = 7;
 
 async fn prove<S: Sink>(sink: &S, before: &TargetSnapshot) -> Proof {
-    sink.executor().prove(&"act-1".into(), FencingToken(TOKEN), &sink.act(), before, NOW).await.expect("prove succeeds")
+    sink.executor()
+        .prove(
+            &"act-1".into(),
+            FencingToken(TOKEN),
+            &sink.act(),
+            before,
+            NOW,
+        )
+        .await
+        .expect("prove succeeds")
 }
 
 pub(crate) async fn proves_effect_after_lost_response<S: Sink>(sink: &S) {
-    let before = sink.executor().prepare(&sink.act()).await.expect("prepare succeeds");
-    let receipt = sink.executor().execute(&claimed("act-1", &sink.act(), TOKEN), &before, NOW).await.expect("execute succeeds");
+    let before = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare succeeds");
+    let receipt = sink
+        .executor()
+        .execute(&claimed("act-1", &sink.act(), TOKEN), &before, NOW)
+        .await
+        .expect("execute succeeds");
     let made = (sink.state().await, sink.changes().await);
     for _ in 0..2 {
         match prove(sink, &before).await {
-            Proof::Effect(proven) => assert_eq!((proven.before, proven.after), (receipt.before.clone(), receipt.after.clone())),
+            Proof::Effect(proven) => assert_eq!(
+                (proven.before, proven.after),
+                (receipt.before.clone(), receipt.after.clone())
+            ),
             other => panic!("the write landed, and nothing has changed since: {other:?}"),
         }
     }
-    assert_eq!((sink.state().await, sink.changes().await), made, "proving an effect changes nothing");
+    assert_eq!(
+        (sink.state().await, sink.changes().await),
+        made,
+        "proving an effect changes nothing"
+    );
 }
 
 pub(crate) async fn unsent_write_is_not_an_effect<S: Sink>(sink: &S) {
-    let before = sink.executor().prepare(&sink.act()).await.expect("prepare succeeds");
+    let before = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare succeeds");
     let untouched = (sink.state().await, sink.changes().await);
     for _ in 0..2 {
         match prove(sink, &before).await {
@@ -34,25 +62,55 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: Sink>(sink: &S) {
             other => panic!("nothing was sent: {other:?}"),
         }
     }
-    assert_eq!((sink.state().await, sink.changes().await), untouched, "a proof writes nothing but the fence");
+    assert_eq!(
+        (sink.state().await, sink.changes().await),
+        untouched,
+        "a proof writes nothing but the fence"
+    );
     // The write was delayed and arrives now.
-    let late = sink.executor().execute(&claimed("act-1", &sink.act(), TOKEN), &before, NOW).await;
-    assert!(matches!(late, Err(PortError::Conflict { .. } | PortError::Refused { .. })), "a late write after the proof: {late:?}");
+    let late = sink
+        .executor()
+        .execute(&claimed("act-1", &sink.act(), TOKEN), &before, NOW)
+        .await;
+    assert!(
+        matches!(
+            late,
+            Err(PortError::Conflict { .. } | PortError::Refused { .. })
+        ),
+        "a late write after the proof: {late:?}"
+    );
     assert_eq!((sink.state().await, sink.changes().await), untouched);
     // The next claim has a higher token and succeeds.
-    let before = sink.executor().prepare(&sink.act()).await.expect("prepare still succeeds");
-    sink.executor().execute(&claimed("act-2", &sink.act(), TOKEN + 2), &before, NOW).await.expect("its token is above the fence");
+    let before = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare still succeeds");
+    sink.executor()
+        .execute(&claimed("act-2", &sink.act(), TOKEN + 2), &before, NOW)
+        .await
+        .expect("its token is above the fence");
     assert_eq!(sink.changes().await, untouched.1 + 1);
 }
 
 pub(crate) async fn external_change_is_not_an_effect<S: Sink>(sink: &S) {
-    let before = sink.executor().prepare(&sink.act()).await.expect("prepare succeeds");
+    let before = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare succeeds");
     sink.change_externally().await;
     let theirs = (sink.state().await, sink.changes().await);
     let proof = prove(sink, &before).await;
     assert!(!matches!(proof, Proof::Effect(_)), "{proof:?}");
     assert_eq!((sink.state().await, sink.changes().await), theirs);
-    let late = sink.executor().execute(&claimed("act-1", &sink.act(), TOKEN), &before, NOW).await;
-    assert!(late.is_err(), "whatever was proven, nothing more can land: {late:?}");
+    let late = sink
+        .executor()
+        .execute(&claimed("act-1", &sink.act(), TOKEN), &before, NOW)
+        .await;
+    assert!(
+        late.is_err(),
+        "whatever was proven, nothing more can land: {late:?}"
+    );
     assert_eq!((sink.state().await, sink.changes().await), theirs);
 }

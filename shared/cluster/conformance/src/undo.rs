@@ -9,12 +9,22 @@ use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 
 async fn apply<S: Sink>(sink: &S) -> Receipt {
-    let before = sink.executor().prepare(&sink.act()).await.expect("prepare succeeds");
-    sink.executor().execute(&claimed("act-1", &sink.act(), 7), &before, NOW).await.expect("execute succeeds")
+    let before = sink
+        .executor()
+        .prepare(&sink.act())
+        .await
+        .expect("prepare succeeds");
+    sink.executor()
+        .execute(&claimed("act-1", &sink.act(), 7), &before, NOW)
+        .await
+        .expect("execute succeeds")
 }
 
 fn undo<S: Sink>(sink: &S, receipt: Receipt) -> Work {
-    Work::Undo { action: sink.act().action().clone(), receipt }
+    Work::Undo {
+        action: sink.act().action().clone(),
+        receipt,
+    }
 }
 
 pub(crate) async fn restores<S: Sink>(sink: &S) {
@@ -22,16 +32,29 @@ pub(crate) async fn restores<S: Sink>(sink: &S) {
     let undo = undo(sink, apply(sink).await);
     let prepared = sink.executor().prepare(&undo).await;
     if sink.act().action().kind().reversibility() == Reversibility::None {
-        assert!(matches!(prepared, Err(PortError::Refused { .. })), "it cannot be undone: {prepared:?}");
+        assert!(
+            matches!(prepared, Err(PortError::Refused { .. })),
+            "it cannot be undone: {prepared:?}"
+        );
         return;
     }
     let before = prepared.expect("the action's changes are still in place");
-    sink.executor().execute(&claimed("act-2", &undo, 8), &before, NOW).await.expect("execute succeeds");
+    sink.executor()
+        .execute(&claimed("act-2", &undo, 8), &before, NOW)
+        .await
+        .expect("execute succeeds");
     assert_eq!(sink.state().await, untouched);
-    let proof = sink.executor().prove(&"act-2".into(), FencingToken(8), &undo, &before, NOW).await.expect("prove succeeds");
+    let proof = sink
+        .executor()
+        .prove(&"act-2".into(), FencingToken(8), &undo, &before, NOW)
+        .await
+        .expect("prove succeeds");
     assert!(matches!(proof, Proof::Effect(_)), "{proof:?}");
     let twice = sink.executor().prepare(&undo).await;
-    assert!(matches!(twice, Err(PortError::Refused { .. })), "it was already undone: {twice:?}");
+    assert!(
+        matches!(twice, Err(PortError::Refused { .. })),
+        "it was already undone: {twice:?}"
+    );
 }
 
 pub(crate) async fn refuses_after_external_change<S: Sink>(sink: &S) {
@@ -42,6 +65,9 @@ pub(crate) async fn refuses_after_external_change<S: Sink>(sink: &S) {
     sink.change_externally().await;
     let theirs = sink.state().await;
     let answer = sink.executor().prepare(&undo).await;
-    assert!(matches!(answer, Err(PortError::Refused { .. })), "{answer:?}");
+    assert!(
+        matches!(answer, Err(PortError::Refused { .. })),
+        "{answer:?}"
+    );
     assert_eq!(sink.state().await, theirs);
 }

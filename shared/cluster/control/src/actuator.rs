@@ -1,4 +1,5 @@
-//! The actuator claims signed permits and carries out exactly the permitted work (docs/protocol.md: Claim, Write, Proof).
+//! The actuator claims signed permits and carries out exactly the permitted work (docs/protocol.md:
+//! Claim, Write, Proof).
 
 mod cleanup;
 mod fences;
@@ -22,7 +23,10 @@ use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::outcome::Report;
 use picket_core::permit::Permit;
-use picket_core::ports::{AuditLog, Coordinator, Journal, JournalEntry, OuterLock, PortError, PortResult, RemediationExecutor};
+use picket_core::ports::{
+    AuditLog, Coordinator, Journal, JournalEntry, OuterLock, PortError, PortResult,
+    RemediationExecutor,
+};
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
 use recovery::is_granted;
@@ -36,14 +40,15 @@ pub struct ActuatorSettings {
     pub cluster: ClusterName,
     /// The key that verifies the coordinator's signatures.
     pub key: VerifyingKey,
-    /// The time for the write, counted from the first time the claim was sent. It is shorter than `act_deadline` by the clock drift and the
-    /// timeout of one write.
+    /// The time for the write, counted from the first time the claim was sent. It is shorter than
+    /// `act_deadline` by the clock drift and the timeout of one write.
     pub deadline_ms: i64,
     /// The timeout of one write. The actuator starts no write if less time is left.
     pub write_timeout_ms: i64,
     /// Whether permits of the demonstration CA are accepted. Only for simulated clusters.
     pub demonstration: bool,
-    /// The maximum age of entries in the journal, in coordinator time. Entries are removed earlier if a backup covers them.
+    /// The maximum age of entries in the journal, in coordinator time. Entries are removed earlier
+    /// if a backup covers them.
     pub journal_age_ms: i64,
     /// The maximum number of entries in the journal. The oldest are removed first.
     pub journal_entries_max: usize,
@@ -71,10 +76,11 @@ pub struct Actuator<C, X, A, J, L> {
     locks: OuterLocks<L>,
     /// Permits that are not processed yet.
     permits: BTreeMap<EntryId, PendingPermit>,
-    /// Claims that were sent but not answered. The actuator repeats the same request with the same reading of the target [M3].
+    /// Claims that were sent but not answered. The actuator repeats the same request with the same
+    /// reading of the target [M3].
     sent: BTreeMap<EntryId, SentClaim>,
-    /// The number of claims per permit that were refused because of outdated facts. The permit stays valid, and the next claim needs a new
-    /// request id.
+    /// The number of claims per permit that were refused because of outdated facts. The permit
+    /// stays valid, and the next claim needs a new request id.
     refused: BTreeMap<EntryId, u32>,
     /// Permits that could not be claimed in the last step.
     late: BTreeSet<EntryId>,
@@ -121,7 +127,8 @@ enum ClaimError {
     /// The cluster would refuse the action, or the action would change nothing.
     NotPossible(String),
     Later(PortError),
-    /// The outer lock is taken or was lost. The permit stays valid until it expires and does not delay others.
+    /// The outer lock is taken or was lost. The permit stays valid until it expires and does not
+    /// delay others.
     Waiting,
 }
 
@@ -145,10 +152,17 @@ impl ClaimError {
     }
 }
 
-impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock> Actuator<C, X, A, J, L> {
-    /// Creates an actuator. The first step registers it. Without `outer_lock`, a claim needs only the ledger's own leases.
+impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
+    Actuator<C, X, A, J, L>
+{
+    /// Creates an actuator. The first step registers it. Without `outer_lock`, a claim needs only
+    /// the ledger's own leases.
     #[must_use]
-    pub fn new(settings: ActuatorSettings, ports: ActuatorPorts<C, X, A, J>, outer_lock: Option<OuterLocking<L>>) -> Self {
+    pub fn new(
+        settings: ActuatorSettings,
+        ports: ActuatorPorts<C, X, A, J>,
+        outer_lock: Option<OuterLocking<L>>,
+    ) -> Self {
         Self {
             settings,
             ports,
@@ -171,12 +185,18 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         &self.ports
     }
 
-    /// Runs one round: registers after a start, proves earlier claims, raises the fences of a STOP, follows the ledger and carries out
-    /// permits. `wait_ms` limits the wait for a change, in real time.
+    /// Runs one round: registers after a start, proves earlier claims, raises the fences of a STOP,
+    /// follows the ledger and carries out permits. `wait_ms` limits the wait for a change, in real
+    /// time.
     ///
     /// # Errors
-    /// Returns an error if the coordinator, the cluster, the audit log or the journal is unavailable. The caller can call this again.
-    pub async fn step(&mut self, clock: &(dyn Fn() -> Timestamp + Send + Sync), wait_ms: u64) -> PortResult<()> {
+    /// Returns an error if the coordinator, the cluster, the audit log or the journal is
+    /// unavailable. The caller can call this again.
+    pub async fn step(
+        &mut self,
+        clock: &(dyn Fn() -> Timestamp + Send + Sync),
+        wait_ms: u64,
+    ) -> PortResult<()> {
         let status = self.ports.coordinator.status().await?;
         self.cleanup.begin_step();
         self.forget_covered(&status).await?;
@@ -186,13 +206,14 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         // An unproven claim blocks its own scopes but no other work.
         let proven = self.prove_all(epoch, clock).await;
         self.upload_after_restore(&status, epoch).await?;
-        // A fence that cannot be raised now delays no permit, because there are no permits during a STOP.
+        // A fence that cannot be raised now delays no permit, because there are no permits during a
+        // STOP.
         let fenced = self.raise_stop_fences(&status, epoch, clock).await;
         self.follow_ledger(wait_ms).await?;
         let mut acted = Ok(());
         let mut permits: Vec<_> = std::mem::take(&mut self.permits).into_values().collect();
-        // A permit that cannot be claimed yet, for example because checks are pending or its target is unavailable, does not delay others.
-        // Permits that had to wait before come last.
+        // A permit that cannot be claimed yet, for example because checks are pending or its target
+        // is unavailable, does not delay others. Permits that had to wait before come last.
         permits.sort_by_key(|pending| self.late.contains(&pending.permit.body.entry));
         for pending in permits {
             acted = acted.and(self.act(epoch, &pending, clock).await);
@@ -203,16 +224,33 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         proven.and(recovered).and(fenced).and(acted)
     }
 
-    /// Returns the current epoch. Registers again if there is none, or if the coordinator was restored since [M13].
-    async fn ensure_registered(&mut self, status: &CoordinatorStatus, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<u64> {
-        if let Some(registration) = self.registration.filter(|registration| registration.restore_epoch == status.restore_epoch) {
+    /// Returns the current epoch. Registers again if there is none, or if the coordinator was
+    /// restored since [M13].
+    async fn ensure_registered(
+        &mut self,
+        status: &CoordinatorStatus,
+        clock: &(dyn Fn() -> Timestamp + Send + Sync),
+    ) -> PortResult<u64> {
+        if let Some(registration) = self
+            .registration
+            .filter(|registration| registration.restore_epoch == status.restore_epoch)
+        {
             return Ok(registration.epoch);
         }
         let id = format!("register-{}-{}", self.settings.cluster, clock().0);
-        match self.ports.coordinator.submit(id.into(), Command::Register).await? {
+        match self
+            .ports
+            .coordinator
+            .submit(id.into(), Command::Register)
+            .await?
+        {
             Answer::Epoch { epoch } => {
                 self.resume(status.restore.is_some()).await?;
-                self.registration = Some(Registration { epoch, restore_epoch: status.restore_epoch, fenced_stop: 0 });
+                self.registration = Some(Registration {
+                    epoch,
+                    restore_epoch: status.restore_epoch,
+                    fenced_stop: 0,
+                });
                 Ok(epoch)
             }
             other => Err(PortError::refused("register", format!("{other:?}"))),
@@ -222,9 +260,18 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     async fn follow_ledger(&mut self, wait_ms: u64) -> PortResult<()> {
         let page = self.ports.coordinator.watch(self.revision, wait_ms).await?;
         if page.compacted {
-            // The current ledger contains the result of all missed changes. Its permits are claimed when the ledger reports them as live.
+            // The current ledger contains the result of all missed changes. Its permits are claimed
+            // when the ledger reports them as live.
             let ledger = self.ports.coordinator.entries(0).await?;
-            self.locks.release_all_but(&ledger.iter().filter(|e| keeps_lock(e)).map(|e| e.id.clone()).collect()).await;
+            self.locks
+                .release_all_but(
+                    &ledger
+                        .iter()
+                        .filter(|e| keeps_lock(e))
+                        .map(|e| e.id.clone())
+                        .collect(),
+                )
+                .await;
             self.unfenced.clear();
             for entry in ledger {
                 self.apply_entry(entry, None);
@@ -252,11 +299,19 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
         match (entry.state, permit) {
             (EntryState::Permitted, Some(permit)) if self.is_ours(&entry) => {
-                self.permits.insert(entry.id, PendingPermit { permit, proposal: entry.proposal });
+                self.permits.insert(
+                    entry.id,
+                    PendingPermit {
+                        permit,
+                        proposal: entry.proposal,
+                    },
+                );
             }
-            // The entry is still permitted, and this change contains no permit. The known permit stays valid.
+            // The entry is still permitted, and this change contains no permit. The known permit
+            // stays valid.
             (EntryState::Permitted, None) => {}
-            // The unanswered claim may have caused this change. The actuator repeats the same request to find out.
+            // The unanswered claim may have caused this change. The actuator repeats the same
+            // request to find out.
             _ if self.sent.contains_key(&entry.id) => {}
             _ => {
                 self.permits.remove(&entry.id);
@@ -265,7 +320,12 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
     }
 
-    async fn act(&mut self, epoch: u64, pending: &PendingPermit, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<()> {
+    async fn act(
+        &mut self,
+        epoch: u64,
+        pending: &PendingPermit,
+        clock: &(dyn Fn() -> Timestamp + Send + Sync),
+    ) -> PortResult<()> {
         let permit = &pending.permit;
         match self.claim(epoch, pending, clock).await {
             Ok(Some((claimed, sent))) => {
@@ -277,34 +337,58 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 Ok(())
             }
             Err(ClaimError::Waiting) => {
-                self.permits.insert(permit.body.entry.clone(), pending.clone());
+                self.permits
+                    .insert(permit.body.entry.clone(), pending.clone());
                 Ok(())
             }
             Err(ClaimError::Void(why)) => {
                 self.sent.remove(&permit.body.entry);
                 let detail = serde_json::json!({ "why": why });
-                self.audit(clock(), "not_claimed", permit.body.entry.as_str(), detail).await.map(|_| ())
+                self.audit(clock(), "not_claimed", permit.body.entry.as_str(), detail)
+                    .await
+                    .map(|_| ())
             }
             Err(ClaimError::NotPossible(why)) => {
                 let detail = serde_json::json!({ "why": why });
-                self.audit(clock(), "not_claimed", permit.body.entry.as_str(), detail).await?;
+                self.audit(clock(), "not_claimed", permit.body.entry.as_str(), detail)
+                    .await?;
                 self.withdraw(epoch, pending, why).await
             }
             Err(ClaimError::Later(error)) => {
                 // The permit stays valid until it expires, so the next step tries again.
                 self.late.insert(permit.body.entry.clone());
-                self.permits.insert(permit.body.entry.clone(), pending.clone());
+                self.permits
+                    .insert(permit.body.entry.clone(), pending.clone());
                 Err(error)
             }
         }
     }
 
-    /// Withdraws the permit with the reason, so that the ledger does not wait for the permit to expire.
-    async fn withdraw(&mut self, epoch: u64, pending: &PendingPermit, why: String) -> PortResult<()> {
+    /// Withdraws the permit with the reason, so that the ledger does not wait for the permit to
+    /// expire.
+    async fn withdraw(
+        &mut self,
+        epoch: u64,
+        pending: &PendingPermit,
+        why: String,
+    ) -> PortResult<()> {
         let entry = pending.permit.body.entry.clone();
         let id = format!("withdraw-{entry}-{epoch}").into();
-        match self.ports.coordinator.submit(id, Command::Withdraw { entry: entry.clone(), actuator_epoch: epoch, why }).await {
-            // A coordinator group that still has a node of an earlier release refuses this command. The permit then expires.
+        match self
+            .ports
+            .coordinator
+            .submit(
+                id,
+                Command::Withdraw {
+                    entry: entry.clone(),
+                    actuator_epoch: epoch,
+                    why,
+                },
+            )
+            .await
+        {
+            // A coordinator group that still has a node of an earlier release refuses this command.
+            // The permit then expires.
             Ok(_) | Err(PortError::Refused { .. }) => Ok(()),
             Err(error) => {
                 self.permits.insert(entry, pending.clone());
@@ -313,8 +397,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
     }
 
-    /// Performs all steps up to and including the claim. Returns `None` if the work must not be carried out, because the coordinator
-    /// refused the claim or the outer lock was lost.
+    /// Performs all steps up to and including the claim. Returns `None` if the work must not be
+    /// carried out, because the coordinator refused the claim or the outer lock was lost.
     async fn claim(
         &mut self,
         epoch: u64,
@@ -342,25 +426,34 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             return Ok(None);
         }
         self.sent.insert(entry.clone(), sent.clone());
-        let command = Command::Claim { claim: sent.journal.claim.clone() };
-        // The coordinator may have committed the claim despite an error. The claim stays in `sent`, and the same request id gets the same
-        // answer.
+        let command = Command::Claim {
+            claim: sent.journal.claim.clone(),
+        };
+        // The coordinator may have committed the claim despite an error. The claim stays in `sent`,
+        // and the same request id gets the same answer.
         let attempt = self.refused.get(&entry).copied().unwrap_or(0);
-        let answer =
-            self.ports.coordinator.submit(format!("claim-{entry}-{epoch}-{attempt}").into(), command).await.map_err(ClaimError::Later)?;
+        let answer = self
+            .ports
+            .coordinator
+            .submit(format!("claim-{entry}-{epoch}-{attempt}").into(), command)
+            .await
+            .map_err(ClaimError::Later)?;
         self.sent.remove(&entry);
         match answer {
-            Answer::Claimed { confirmation } => match ClaimedAction::confirm(permit, &confirmation, epoch, &self.settings.key) {
-                Ok(claimed) => {
-                    self.cleanup.forget(&permit.body.digest);
-                    Ok(Some((claimed, sent)))
+            Answer::Claimed { confirmation } => {
+                match ClaimedAction::confirm(permit, &confirmation, epoch, &self.settings.key) {
+                    Ok(claimed) => {
+                        self.cleanup.forget(&permit.body.digest);
+                        Ok(Some((claimed, sent)))
+                    }
+                    Err(error) => Err(ClaimError::Void(error.to_string())),
                 }
-                Err(error) => Err(ClaimError::Void(error.to_string())),
-            },
+            }
             Answer::Refused { violations } => {
                 self.ports.journal.forget(&entry).await?;
                 let detail = serde_json::json!({ "violations": violations });
-                self.audit(clock(), "claim_refused", entry.as_str(), detail).await?;
+                self.audit(clock(), "claim_refused", entry.as_str(), detail)
+                    .await?;
                 if violations.iter().all(|v| v.rule == LimitRule::StaleFacts) {
                     self.refused.insert(entry, attempt + 1);
                     return Err(ClaimError::Later(PortError::Unavailable {
@@ -371,36 +464,59 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 self.refused.remove(&entry);
                 Ok(None)
             }
-            other => Err(ClaimError::Void(format!("the coordinator answered a claim with {other:?}"))),
+            other => Err(ClaimError::Void(format!(
+                "the coordinator answered a claim with {other:?}"
+            ))),
         }
     }
 
     /// Takes the outer lock of every scope in the permit. The target is read only after that.
-    async fn take_locks(&mut self, epoch: u64, permit: &Permit, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> Result<(), ClaimError> {
+    async fn take_locks(
+        &mut self,
+        epoch: u64,
+        permit: &Permit,
+        clock: &(dyn Fn() -> Timestamp + Send + Sync),
+    ) -> Result<(), ClaimError> {
         let body = &permit.body;
-        // The epoch makes the holder unique after each restart. Locks of earlier holders end with their TTL.
+        // The epoch makes the holder unique after each restart. Locks of earlier holders end with
+        // their TTL.
         let holder = format!("picket/{}/{}/{epoch}", self.settings.cluster, body.entry);
-        match self.locks.take(&body.entry, &holder, body.tokens.keys().cloned().collect()).await? {
+        match self
+            .locks
+            .take(&body.entry, &holder, body.tokens.keys().cloned().collect())
+            .await?
+        {
             AcquireResult::Acquired => Ok(()),
             AcquireResult::Contended { first } => {
                 if first {
                     let detail = serde_json::json!({ "holder": holder, "scopes": body.tokens.keys().collect::<Vec<_>>() });
-                    self.audit(clock(), "waits_for_outer_lock", body.entry.as_str(), detail).await?;
+                    self.audit(clock(), "waits_for_outer_lock", body.entry.as_str(), detail)
+                        .await?;
                 }
                 Err(ClaimError::Waiting)
             }
         }
     }
 
-    /// Handles a lost outer lock. No claim is sent without it, but the ledger shows whether an earlier copy was accepted.
-    async fn handle_lost_lock(&mut self, entry: &EntryId, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> Result<(), ClaimError> {
+    /// Handles a lost outer lock. No claim is sent without it, but the ledger shows whether an
+    /// earlier copy was accepted.
+    async fn handle_lost_lock(
+        &mut self,
+        entry: &EntryId,
+        clock: &(dyn Fn() -> Timestamp + Send + Sync),
+    ) -> Result<(), ClaimError> {
         if !self.sent.contains_key(entry) {
             // No claim was sent yet. The next step takes the lock and reads the target again.
             self.locks.release(entry).await;
             self.ports.journal.forget(entry).await?;
             return Err(ClaimError::Waiting);
         }
-        let ledger = self.ports.coordinator.entries(0).await.map_err(ClaimError::Later)?;
+        let ledger = self
+            .ports
+            .coordinator
+            .entries(0)
+            .await
+            .map_err(ClaimError::Later)?;
         let known = ledger.iter().find(|e| e.id == *entry);
         let state = known.map(|e| e.state);
         if state == Some(EntryState::Permitted) {
@@ -408,10 +524,14 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             return Err(ClaimError::Waiting);
         }
         let detail = serde_json::json!({ "why": "the outer lock was lost before the claim was answered", "state": state });
-        self.audit(clock(), "outer_lock_lost", entry.as_str(), detail).await?;
+        self.audit(clock(), "outer_lock_lost", entry.as_str(), detail)
+            .await?;
         match self.sent.remove(entry) {
             // The claim was accepted, and nothing was written for it. A proof can confirm that.
-            Some(sent) if known.is_some_and(|e| e.waits_for_fence() && is_granted(e, &sent.journal.claim)) => {
+            Some(sent)
+                if known
+                    .is_some_and(|e| e.waits_for_fence() && is_granted(e, &sent.journal.claim)) =>
+            {
                 self.unproven.push(sent.journal)
             }
             _ => self.ports.journal.forget(entry).await?,
@@ -419,8 +539,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         Ok(())
     }
 
-    /// Reads the target, and records the reading and the permit in the audit log and the journal. These are all steps between the checks
-    /// and the claim.
+    /// Reads the target, and records the reading and the permit in the audit log and the journal.
+    /// These are all steps between the checks and the claim.
     async fn prepare_claim(
         &mut self,
         epoch: u64,
@@ -428,17 +548,32 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
     ) -> Result<SentClaim, ClaimError> {
         let body = &pending.permit.body;
-        let token = body.tokens.values().copied().max().ok_or_else(|| ClaimError::Void("the permit carries no token".into()))?;
+        let token = body
+            .tokens
+            .values()
+            .copied()
+            .max()
+            .ok_or_else(|| ClaimError::Void("the permit carries no token".into()))?;
         self.cleanup.track(&body.digest, &body.work);
-        let before = self.ports.executor.prepare(&body.work).await.map_err(ClaimError::from_prepare)?;
+        let before = self
+            .ports
+            .executor
+            .prepare(&body.work)
+            .await
+            .map_err(ClaimError::from_prepare)?;
         if before.token.is_some_and(|seen| seen > token) {
-            return Err(ClaimError::Void(format!("the target carries token {:?}, the permit only {token}", before.token)));
+            return Err(ClaimError::Void(format!(
+                "the target carries token {:?}, the permit only {token}",
+                before.token
+            )));
         }
         let mut detail = serde_json::json!({ "digest": body.digest, "work": body.work, "token": token, "before": before.object, "version": before.resource_version });
         if let Some(outer) = self.locks.record(&body.entry) {
             detail["outer_lock"] = outer;
         }
-        let audit_hash = self.audit(clock(), "claim_intent", body.entry.as_str(), detail).await?;
+        let audit_hash = self
+            .audit(clock(), "claim_intent", body.entry.as_str(), detail)
+            .await?;
         let claim = ClaimRequest {
             entry: body.entry.clone(),
             digest: body.digest.clone(),
@@ -457,25 +592,40 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             at: body.issued_at,
         };
         self.ports.journal.write(&journal).await?;
-        Ok(SentClaim { journal, sent_at: clock() })
+        Ok(SentClaim {
+            journal,
+            sent_at: clock(),
+        })
     }
 
     async fn check(&self, permit: &Permit) -> Result<(), ClaimError> {
-        permit.verify(&self.settings.key).map_err(|e| ClaimError::Void(e.to_string()))?;
+        permit
+            .verify(&self.settings.key)
+            .map_err(|e| ClaimError::Void(e.to_string()))?;
         let body = &permit.body;
         if body.cluster != self.settings.cluster {
-            return Err(ClaimError::Void(format!("the permit is for cluster {}", body.cluster)));
+            return Err(ClaimError::Void(format!(
+                "the permit is for cluster {}",
+                body.cluster
+            )));
         }
         if body.demonstration && !self.settings.demonstration {
-            return Err(ClaimError::Void("permits of the demonstration CA are not honoured on a real cluster".into()));
+            return Err(ClaimError::Void(
+                "permits of the demonstration CA are not honoured on a real cluster".into(),
+            ));
         }
         let now = self.ports.coordinator.now(self.revision).await?;
         if now >= body.expires_at {
-            return Err(ClaimError::Void(format!("the permit expired at {}, it is {now}", body.expires_at)));
+            return Err(ClaimError::Void(format!(
+                "the permit expired at {}, it is {now}",
+                body.expires_at
+            )));
         }
         for (scope, token) in &body.tokens {
             if !self.ports.journal.raise(scope, *token).await? {
-                return Err(ClaimError::Void(format!("a higher token than {token} was seen for {scope}")));
+                return Err(ClaimError::Void(format!(
+                    "a higher token than {token} was seen for {scope}"
+                )));
             }
         }
         Ok(())
@@ -488,27 +638,45 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         sent: SentClaim,
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
     ) -> PortResult<()> {
-        let SentClaim { mut journal, sent_at, .. } = sent;
+        let SentClaim {
+            mut journal,
+            sent_at,
+            ..
+        } = sent;
         let left_ms = self.settings.deadline_ms - clock().since_ms(sent_at);
         let locked_ms = i64::try_from(self.locks.remaining_ms(journal.entry())).unwrap_or(i64::MAX);
         let done = if left_ms < self.settings.write_timeout_ms {
-            Err(PortError::Timeout { what: "the claim took so long that no write may be started".into() })
+            Err(PortError::Timeout {
+                what: "the claim took so long that no write may be started".into(),
+            })
         } else if locked_ms < self.settings.write_timeout_ms {
-            Err(PortError::Timeout { what: "the outer lock may end before a write would: none may be started".into() })
+            Err(PortError::Timeout {
+                what: "the outer lock may end before a write would: none may be started".into(),
+            })
         } else {
-            self.ports.executor.execute(claimed, &journal.before, claimed.claimed_at()).await
+            self.ports
+                .executor
+                .execute(claimed, &journal.before, claimed.claimed_at())
+                .await
         };
         match done {
             Ok(receipt) => {
                 journal.report = Some(Report::Applied { receipt });
                 self.settle(epoch, journal, clock()).await
             }
-            // An error does not prove that the write had no effect, because the first copy may have landed [M2].
+            // An error does not prove that the write had no effect, because the first copy may have
+            // landed [M2].
             Err(_) => self.prove(epoch, journal, clock).await,
         }
     }
 
-    async fn audit(&self, at: Timestamp, kind: &str, subject: &str, detail: serde_json::Value) -> PortResult<Digest> {
+    async fn audit(
+        &self,
+        at: Timestamp,
+        kind: &str,
+        subject: &str,
+        detail: serde_json::Value,
+    ) -> PortResult<Digest> {
         let entry = AuditEntry {
             at,
             actor: format!("actuator:{}", self.settings.cluster),
@@ -516,6 +684,10 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             subject: subject.to_owned(),
             detail,
         };
-        self.ports.audit.append(entry).await.map(|record| record.hash)
+        self.ports
+            .audit
+            .append(entry)
+            .await
+            .map(|record| record.hash)
     }
 }

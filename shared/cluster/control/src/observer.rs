@@ -1,4 +1,5 @@
-//! The observer maintains the service graph, posts facts and grades actions. It is deterministic, read-only and uses no model.
+//! The observer maintains the service graph, posts facts and grades actions. It is deterministic,
+//! read-only and uses no model.
 
 mod first_scan;
 mod foreign_changes;
@@ -40,7 +41,8 @@ pub struct ObserverSettings {
     pub name: String,
     /// Event time between two posts of facts.
     pub facts_period_ms: i64,
-    /// Event time between two publications of the graph. An edge without calls is removed after twenty of them.
+    /// Event time between two publications of the graph. An edge without calls is removed after
+    /// twenty of them.
     pub graph_refresh_ms: i64,
     /// Event time between two updates of the baselines.
     pub tick_ms: i64,
@@ -49,16 +51,18 @@ pub struct ObserverSettings {
     pub detection: DetectionSettings,
 }
 
-/// The error budget of a service: one request in a hundred may fail. A burn rate of 1 uses exactly this budget.
+/// The error budget of a service: one request in a hundred may fail. A burn rate of 1 uses exactly
+/// this budget.
 const ERROR_BUDGET: f64 = 0.01;
 /// An anomaly counts as over if it was last seen longer ago than this.
 const EVENT_FRESH_MS: i64 = 10_000;
 /// A standby observer takes over after this many missed readings.
 const READINGS_MISSED: i64 = 4;
-/// The maximum number of services in one command. A command may have a megabyte, and a service with many callers takes one or two
-/// kilobytes.
+/// The maximum number of services in one command. A command may have a megabyte, and a service with
+/// many callers takes one or two kilobytes.
 const SERVICES_IN_COMMAND: usize = 500;
-/// The target of an action is read directly for this long after the action, because a watch may report its last pods late.
+/// The target of an action is read directly for this long after the action, because a watch may
+/// report its last pods late.
 const TARGET_AFTER_MS: i64 = 60_000;
 /// The maximum number of callers that are watched together with an action's target.
 const CALLERS_MAX: usize = 8;
@@ -90,12 +94,14 @@ pub struct Observer<B, C, R> {
     graph: ServiceGraph,
     active: Vec<Anomaly>,
     epoch: Option<u64>,
-    /// Whether another observer has taken over. This one is on standby until the other one stops posting facts.
+    /// Whether another observer has taken over. This one is on standby until the other one stops
+    /// posting facts.
     is_standby: bool,
     seq: u64,
     revision: u64,
     watches: BTreeMap<EntryId, (ServiceId, Watch)>,
-    /// The watched actions that already have a good grade. The observer still looks for harm until their window ends.
+    /// The watched actions that already have a good grade. The observer still looks for harm until
+    /// their window ends.
     settled: BTreeSet<EntryId>,
     /// Whether pods of the target were missing or not ready when the action was permitted.
     lacked_pods: BTreeMap<EntryId, Option<bool>>,
@@ -161,20 +167,24 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
     }
 
-    /// Runs one round: telemetry, graph, facts, grades. A standby observer only updates its baselines until the facts of its cluster are
-    /// outdated.
+    /// Runs one round: telemetry, graph, facts, grades. A standby observer only updates its
+    /// baselines until the facts of its cluster are outdated.
     ///
     /// # Errors
     /// Returns an error if a port is unavailable. The caller can call this again without loss.
     pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
         let epoch = match self.epoch {
             Some(epoch) => epoch,
-            None if self.is_standby && !self.is_needed().await? => return self.ingest_telemetry(now).await,
+            None if self.is_standby && !self.is_needed().await? => {
+                return self.ingest_telemetry(now).await;
+            }
             None => self.register(now).await?,
         };
-        // The watch starts now and not at the beginning of the round that found the action, because that round may have taken long.
+        // The watch starts now and not at the beginning of the round that found the action, because
+        // that round may have taken long.
         for entry in std::mem::take(&mut self.pending_watches) {
-            // The watch of a change in a git repository starts with its delivery. The coordinator limits the time for that.
+            // The watch of a change in a git repository starts with its delivery. The coordinator
+            // limits the time for that.
             match self.has_arrived(&entry).await {
                 Ok(true) => self.watch(&entry, now),
                 Ok(false) => self.pending_watches.push(entry),
@@ -202,16 +212,35 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             && let Some(found) = self.reader.problems(now).await
         {
             let facts = self.posted.as_ref().map(|facts| &facts.services);
-            let is_seen_by_agents = self.others_at.0.is_some_and(|at| now.since_ms(at) <= TELEMETRY_FRESH_MS);
-            self.problems.update(&self.bus, &self.settings.cluster, &found, facts, is_seen_by_agents, now).await?;
+            let is_seen_by_agents = self
+                .others_at
+                .0
+                .is_some_and(|at| now.since_ms(at) <= TELEMETRY_FRESH_MS);
+            self.problems
+                .update(
+                    &self.bus,
+                    &self.settings.cluster,
+                    &found,
+                    facts,
+                    is_seen_by_agents,
+                    now,
+                )
+                .await?;
         }
         if due(&mut self.names_at, now, NAMES_EVERY_MS)
             && let Some(names) = self.reader.names()
         {
-            let news = self.names.update(&self.bus, &self.settings.cluster, &names, now).await?;
-            news.into_iter().for_each(|names| self.detector.register_workload(names));
+            let news = self
+                .names
+                .update(&self.bus, &self.settings.cluster, &names, now)
+                .await?;
+            news.into_iter()
+                .for_each(|names| self.detector.register_workload(names));
         }
-        let is_measured_by_others = self.others_at.1.is_some_and(|at| now.since_ms(at) <= MEASURED_BY_OTHERS_MS);
+        let is_measured_by_others = self
+            .others_at
+            .1
+            .is_some_and(|at| now.since_ms(at) <= MEASURED_BY_OTHERS_MS);
         if !is_measured_by_others && due(&mut self.usage_at, now, USAGE_EVERY_MS) {
             for batch in self.reader.usage().await {
                 self.bus.publish(&batch, &Digest::of(&json(&batch))).await?;
@@ -222,14 +251,20 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     async fn has_arrived(&self, entry: &LedgerEntry) -> PortResult<bool> {
         match &entry.report {
-            Some(Report::Applied { receipt }) if receipt.object.delivered().is_some() => self.reader.shows(receipt).await,
+            Some(Report::Applied { receipt }) if receipt.object.delivered().is_some() => {
+                self.reader.shows(receipt).await
+            }
             _ => Ok(true),
         }
     }
 
     async fn register(&mut self, now: Timestamp) -> PortResult<u64> {
         let id = format!("register-observer-{}-{}", self.settings.cluster, now.0);
-        match self.coordinator.submit(id.into(), Command::Register).await? {
+        match self
+            .coordinator
+            .submit(id.into(), Command::Register)
+            .await?
+        {
             Answer::Epoch { epoch } => {
                 (self.epoch, self.is_standby) = (Some(epoch), false);
                 Ok(epoch)
@@ -241,14 +276,17 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     /// Returns whether the active observer has missed several readings.
     async fn is_needed(&self) -> PortResult<bool> {
         let ages_ms = self.coordinator.status().await?.facts_age_ms;
-        Ok(ages_ms.get(&self.settings.cluster).is_none_or(|age_ms| *age_ms > READINGS_MISSED * self.settings.facts_period_ms))
+        Ok(ages_ms
+            .get(&self.settings.cluster)
+            .is_none_or(|age_ms| *age_ms > READINGS_MISSED * self.settings.facts_period_ms))
     }
 
     async fn ingest_telemetry(&mut self, now: Timestamp) -> PortResult<()> {
         let (detector, edges, graph) = (&mut self.detector, &mut self.edges, &mut self.graph);
         let (newest, newest_of_container) = (&mut self.others_at.0, &mut self.others_at.1);
         let is_past = !self.intake.is_live(now, TELEMETRY_FRESH_MS);
-        let mut backlog = is_past.then(|| BacklogTicker::new(self.tick_at, self.settings.tick_ms, now));
+        let mut backlog =
+            is_past.then(|| BacklogTicker::new(self.tick_at, self.settings.tick_ms, now));
         let taken = self
             .intake
             .drain(&self.bus, |signal| {
@@ -268,7 +306,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 edges.observe(signal, graph, detector);
             })
             .await?;
-        self.tick_at = backlog.and_then(|backlog| backlog.last_tick()).or(self.tick_at);
+        self.tick_at = backlog
+            .and_then(|backlog| backlog.last_tick())
+            .or(self.tick_at);
         if taken == 0 {
             return Ok(());
         }
@@ -277,35 +317,70 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             self.active = self.detector.tick(data_now);
             self.record_samples(self.detector.seen_until(data_now));
             let freshness = Freshness { at: data_now };
-            self.bus.put(&Freshness::topic(&self.settings.cluster), json(&freshness)).await?;
+            self.bus
+                .put(&Freshness::topic(&self.settings.cluster), json(&freshness))
+                .await?;
         }
         Ok(())
     }
 
     /// Records the current health of each watched target, its callers and its peers.
     fn record_samples(&mut self, at: Timestamp) {
-        let acted_on: BTreeSet<_> = self.watches.values().map(|(service, _)| service.clone()).collect();
+        let acted_on: BTreeSet<_> = self
+            .watches
+            .values()
+            .map(|(service, _)| service.clone())
+            .collect();
         let posted = self.posted.as_ref();
         for (service, watch) in self.watches.values_mut() {
             let health = |of: &ServiceId| health(&self.detector, &self.active, of, at);
-            let callers = watch.before.callers.keys().map(|of| (of.clone(), health(of))).collect();
+            let callers = watch
+                .before
+                .callers
+                .keys()
+                .map(|of| (of.clone(), health(of)))
+                .collect();
             // A service with an action of its own is no longer suitable for comparison.
-            let peers = watch.before.peers.keys().filter(|of| !acted_on.contains(*of)).map(|of| (of.clone(), health(of))).collect();
-            watch.after.push(Sample { target: health(service), callers, peers, lacks_pods: lacks_pods(posted, service) });
+            let peers = watch
+                .before
+                .peers
+                .keys()
+                .filter(|of| !acted_on.contains(*of))
+                .map(|of| (of.clone(), health(of)))
+                .collect();
+            watch.after.push(Sample {
+                target: health(service),
+                callers,
+                peers,
+                lacks_pods: lacks_pods(posted, service),
+            });
         }
     }
 
     async fn post_facts(&mut self, epoch: u64) -> PortResult<()> {
-        // The time is read from the coordinator before the cluster is read, so the facts can only be younger than they claim [M9].
+        // The time is read from the coordinator before the cluster is read, so the facts can only
+        // be younger than they claim [M9].
         let echo = self.coordinator.now(self.revision).await?;
-        // The reservations are read first too. An action that is claimed meanwhile may then be counted twice, but a released one is never
-        // missed.
+        // The reservations are read first too. An action that is claimed meanwhile may then be
+        // counted twice, but a released one is never missed.
         let open = self.coordinator.entries(0).await?;
-        let reserved = open.iter().filter(|e| e.holds_budget()).map(expected_unready_pods).collect();
-        self.targets.retain(|_, open_at| echo.since_ms(*open_at) < TARGET_AFTER_MS);
-        let of_cluster = open.iter().map(|e| &e.work.action().service).filter(|service| service.cluster == self.settings.cluster);
-        self.targets.extend(of_cluster.map(|service| (service.clone(), echo)));
-        let read = self.reader.read(&reserved, &self.targets.keys().cloned().collect()).await?;
+        let reserved = open
+            .iter()
+            .filter(|e| e.holds_budget())
+            .map(expected_unready_pods)
+            .collect();
+        self.targets
+            .retain(|_, open_at| echo.since_ms(*open_at) < TARGET_AFTER_MS);
+        let of_cluster = open
+            .iter()
+            .map(|e| &e.work.action().service)
+            .filter(|service| service.cluster == self.settings.cluster);
+        self.targets
+            .extend(of_cluster.map(|service| (service.clone(), echo)));
+        let read = self
+            .reader
+            .read(&reserved, &self.targets.keys().cloned().collect())
+            .await?;
         // Watches may not have reported the newest changes yet.
         let echo = echo.plus_ms(-self.reader.staleness_ms());
         let mut readings = BTreeMap::new();
@@ -317,20 +392,38 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             readings.insert(id, sizes);
         }
         let cluster = self.settings.cluster.clone();
-        let facts = ClusterFacts { cluster, observer_epoch: epoch, seq: self.seq, echo, graph_version: self.graph.version(), services };
+        let facts = ClusterFacts {
+            cluster,
+            observer_epoch: epoch,
+            seq: self.seq,
+            echo,
+            graph_version: self.graph.version(),
+            services,
+        };
         self.post(&facts).await?;
         self.published.update(&self.bus, &facts, &readings).await?;
-        let published = PublishedFacts { facts: facts.without_services(), readings: BTreeMap::new(), services_apart: true };
-        self.bus.put(&topics::facts(&self.settings.cluster), json(&published)).await
+        let published = PublishedFacts {
+            facts: facts.without_services(),
+            readings: BTreeMap::new(),
+            services_apart: true,
+        };
+        self.bus
+            .put(&topics::facts(&self.settings.cluster), json(&published))
+            .await
     }
 
-    /// Posts the changes since the last accepted facts, or all facts if the coordinator does not support changes.
+    /// Posts the changes since the last accepted facts, or all facts if the coordinator does not
+    /// support changes.
     async fn post(&mut self, facts: &ClusterFacts) -> PortResult<()> {
-        let (mut known, mut is_complete) = match self.posted.take().filter(|known| known.observer_epoch == facts.observer_epoch) {
+        let (mut known, mut is_complete) = match self
+            .posted
+            .take()
+            .filter(|known| known.observer_epoch == facts.observer_epoch)
+        {
             Some(known) => (known, false),
             None => {
-                // The first command of a large cluster contains only some of the services. Its old timestamp prevents actions until the
-                // rest has followed.
+                // The first command of a large cluster contains only some of the services. Its old
+                // timestamp prevents actions until the rest has followed.
                 let first = self.page(facts.clone(), Timestamp::default());
                 self.post_whole(&first).await?;
                 let is_complete = first.services.len() == facts.services.len();
@@ -342,12 +435,20 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             let changed = changes.services.len();
             let page = self.page(changes, known.echo);
             is_complete = page.services.len() == changed;
-            let command = Command::PostChanges { facts: Box::new(page.clone()), since: known.seq, gone: gone.clone() };
+            let command = Command::PostChanges {
+                facts: Box::new(page.clone()),
+                since: known.seq,
+                gone: gone.clone(),
+            };
             match self.submit_facts("-changes", command).await {
                 Ok(Answer::Refused { .. }) | Err(PortError::Refused { .. }) => {
-                    // A coordinator of the first releases does not support this command and needs all facts at once.
+                    // A coordinator of the first releases does not support this command and needs
+                    // all facts at once.
                     self.seq += 1;
-                    known = ClusterFacts { seq: self.seq, ..facts.clone() };
+                    known = ClusterFacts {
+                        seq: self.seq,
+                        ..facts.clone()
+                    };
                     is_complete = true;
                     self.post_whole(&known).await?;
                 }
@@ -360,7 +461,15 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 
     async fn post_whole(&mut self, facts: &ClusterFacts) -> PortResult<()> {
-        match self.submit_facts("", Command::PostFacts { facts: Box::new(facts.clone()) }).await? {
+        match self
+            .submit_facts(
+                "",
+                Command::PostFacts {
+                    facts: Box::new(facts.clone()),
+                },
+            )
+            .await?
+        {
             Answer::Refused { violations } => {
                 (self.epoch, self.is_standby) = (None, true);
                 Err(PortError::refused("facts", format!("{violations:?}")))
@@ -369,7 +478,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
     }
 
-    /// Returns the part of these services that fits into one command. While some are missing, the facts keep the timestamp `echo`.
+    /// Returns the part of these services that fits into one command. While some are missing, the
+    /// facts keep the timestamp `echo`.
     fn page(&mut self, mut facts: ClusterFacts, echo: Timestamp) -> ClusterFacts {
         self.seq += 1;
         facts.seq = self.seq;
@@ -381,25 +491,48 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 
     async fn submit_facts(&self, suffix: &str, command: Command) -> PortResult<Answer> {
-        let id = format!("facts-{}-{}-{}{suffix}", self.settings.cluster, self.epoch.unwrap_or_default(), self.seq);
+        let id = format!(
+            "facts-{}-{}-{}{suffix}",
+            self.settings.cluster,
+            self.epoch.unwrap_or_default(),
+            self.seq
+        );
         self.coordinator.submit(id.into(), command).await
     }
 
     /// Completes the facts from the cluster's API with the graph and the telemetry.
     fn complete(&self, id: &ServiceId, mut facts: ServiceFacts) -> ServiceFacts {
         facts.dependants = self.graph.dependants(id).into_keys().collect();
-        let touched: BTreeSet<_> = self.graph.callers(id).into_iter().map(|s| s.namespace).chain([id.namespace.clone()]).collect();
+        let touched: BTreeSet<_> = self
+            .graph
+            .callers(id)
+            .into_iter()
+            .map(|s| s.namespace)
+            .chain([id.namespace.clone()])
+            .collect();
         facts.namespaces_touched = touched.into_iter().collect();
         let (_, errors) = service_level(&self.detector, id);
-        // Service level objectives that users define take precedence over the estimate from the error ratio.
-        let configured = self.tick_at.and_then(|now| self.detector.burn_rate(id, now));
-        facts.error_budget_burn = configured.unwrap_or_else(|| errors.map_or(0.0, |(now, _)| now / ERROR_BUDGET));
+        // Service level objectives that users define take precedence over the estimate from the
+        // error ratio.
+        let configured = self
+            .tick_at
+            .and_then(|now| self.detector.burn_rate(id, now));
+        facts.error_budget_burn =
+            configured.unwrap_or_else(|| errors.map_or(0.0, |(now, _)| now / ERROR_BUDGET));
         facts
     }
 
     async fn publish_graph(&mut self, now: Timestamp) -> PortResult<()> {
-        self.graph.forget_calls_before(now.plus_ms(-EDGE_REFRESHES * self.settings.graph_refresh_ms));
-        self.published.update_graph(&self.bus, &self.settings.cluster, json(&self.graph.snapshot()), now).await
+        self.graph
+            .forget_calls_before(now.plus_ms(-EDGE_REFRESHES * self.settings.graph_refresh_ms));
+        self.published
+            .update_graph(
+                &self.bus,
+                &self.settings.cluster,
+                json(&self.graph.snapshot()),
+                now,
+            )
+            .await
     }
 
     async fn follow_ledger(&mut self, now: Timestamp) -> PortResult<()> {
@@ -418,23 +551,35 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let window_ms = self.settings.monitor_window_ms;
         let is_over = |watch: &Watch| seen.since_ms(watch.applied_at) >= window_ms;
         let settled = &self.settled;
-        self.watches.retain(|id, (_, watch)| !(settled.contains(id) && is_over(watch)));
+        self.watches
+            .retain(|id, (_, watch)| !(settled.contains(id) && is_over(watch)));
         self.settled.retain(|id| self.watches.contains_key(id));
         for (id, (_, watch)) in &self.watches {
             if self.grades.iter().any(|(known, _)| known == id) {
                 continue;
             }
             let is_settled = self.settled.contains(id);
-            let grade = if is_settled { watch.late_harm(window_ms) } else { watch.grade(seen, window_ms) };
-            self.grades.extend(grade.map(|outcome| (id.clone(), outcome)));
+            let grade = if is_settled {
+                watch.late_harm(window_ms)
+            } else {
+                watch.grade(seen, window_ms)
+            };
+            self.grades
+                .extend(grade.map(|outcome| (id.clone(), outcome)));
         }
         for (id, outcome) in &self.grades {
-            let is_good = matches!(outcome, Outcome::Recovered { .. } | Outcome::NoEffect { .. });
+            let is_good = matches!(
+                outcome,
+                Outcome::Recovered { .. } | Outcome::NoEffect { .. }
+            );
             match self.watches.get(id) {
-                // A good grade lets the next action begin. The observer still watches this one until its window ends.
-                Some((_, watch)) if is_good && !watch.undo && !is_over(watch) => drop(self.settled.insert(id.clone())),
-                // The observer repeats the grade until the ledger shows it, because an undo that is impossible now may be possible after
-                // the next reading.
+                // A good grade lets the next action begin. The observer still watches this one
+                // until its window ends.
+                Some((_, watch)) if is_good && !watch.undo && !is_over(watch) => {
+                    drop(self.settled.insert(id.clone()))
+                }
+                // The observer repeats the grade until the ledger shows it, because an undo that is
+                // impossible now may be possible after the next reading.
                 Some(_) if self.settled.contains(id) => {}
                 _ => drop(self.watches.remove(id)),
             }
@@ -448,8 +593,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
         self.foreign_changes.apply_entry(&entry);
         self.pending_watches.retain(|known| known.id != entry.id);
-        let is_settled =
-            entry.state == EntryState::Settled && entry.child.is_none() && !matches!(entry.outcome, Some(Outcome::Regressed { .. }));
+        let is_settled = entry.state == EntryState::Settled
+            && entry.child.is_none()
+            && !matches!(entry.outcome, Some(Outcome::Regressed { .. }));
         match entry.state {
             EntryState::Observing => self.pending_watches.push(entry),
             EntryState::Permitted => {
@@ -469,16 +615,28 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     fn watch(&mut self, entry: &LedgerEntry, now: Timestamp) {
         let service = &entry.work.action().service;
         if !self.watches.contains_key(&entry.id) {
-            // Harm that appears from now on may come from this action, so the earlier watches of the service end.
+            // Harm that appears from now on may come from this action, so the earlier watches of
+            // the service end.
             let settled = &self.settled;
-            self.watches.retain(|id, (of, _)| !(settled.contains(id) && of == service));
+            self.watches
+                .retain(|id, (of, _)| !(settled.contains(id) && of == service));
             let at = self.detector.seen_until(now);
             let health = |of: &ServiceId| health(&self.detector, &self.active, of, at);
-            let acted_on: BTreeSet<_> = self.watches.values().map(|(service, _)| service.clone()).collect();
+            let acted_on: BTreeSet<_> = self
+                .watches
+                .values()
+                .map(|(service, _)| service.clone())
+                .collect();
             let before = Sample {
                 target: health(service),
-                callers: callers(&self.graph, service).into_iter().map(|of| (of.clone(), health(&of))).collect(),
-                peers: peers(&self.graph, service, &acted_on).into_iter().map(|of| (of.clone(), health(&of))).collect(),
+                callers: callers(&self.graph, service)
+                    .into_iter()
+                    .map(|of| (of.clone(), health(&of)))
+                    .collect(),
+                peers: peers(&self.graph, service, &acted_on)
+                    .into_iter()
+                    .map(|of| (of.clone(), health(&of)))
+                    .collect(),
                 lacks_pods: self.lacked_pods.remove(&entry.id).flatten(),
             };
             let watch = Watch {
@@ -489,21 +647,37 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 before,
                 after: Vec::new(),
             };
-            self.watches.insert(entry.id.clone(), (service.clone(), watch));
+            self.watches
+                .insert(entry.id.clone(), (service.clone(), watch));
         }
     }
 
     async fn send_grades(&mut self, epoch: u64) -> PortResult<()> {
         while let Some((entry, outcome)) = self.grades.first().cloned() {
-            let is_late = self.settled.contains(&entry) && matches!(outcome, Outcome::Regressed { .. });
-            let late = if is_late { format!("-{}", self.seq) } else { String::new() };
-            let command = Command::Grade { entry: entry.clone(), observer_epoch: epoch, outcome };
-            self.coordinator.submit(format!("grade-{entry}-{epoch}{late}").into(), command).await?;
+            let is_late =
+                self.settled.contains(&entry) && matches!(outcome, Outcome::Regressed { .. });
+            let late = if is_late {
+                format!("-{}", self.seq)
+            } else {
+                String::new()
+            };
+            let command = Command::Grade {
+                entry: entry.clone(),
+                observer_epoch: epoch,
+                outcome,
+            };
+            self.coordinator
+                .submit(format!("grade-{entry}-{epoch}{late}").into(), command)
+                .await?;
             self.grades.remove(0);
         }
         while let Some((entry, evidence)) = self.foreign_changes.first().cloned() {
             let id = format!("foreign-{entry}-{epoch}");
-            let command = Command::ForeignEvidence { entry, observer_epoch: epoch, evidence: Box::new(evidence) };
+            let command = Command::ForeignEvidence {
+                entry,
+                observer_epoch: epoch,
+                evidence: Box::new(evidence),
+            };
             self.coordinator.submit(id.into(), command).await?;
             self.foreign_changes.mark_submitted();
         }
@@ -511,7 +685,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 }
 
-/// Returns whether a pod of the service is missing or not ready; `None` if the facts do not contain the service.
+/// Returns whether a pod of the service is missing or not ready; `None` if the facts do not contain
+/// the service.
 fn lacks_pods(posted: Option<&ClusterFacts>, service: &ServiceId) -> Option<bool> {
     let known = posted?.services.get(service)?;
     Some(known.ready < known.desired.max(known.total))
@@ -519,20 +694,38 @@ fn lacks_pods(posted: Option<&ClusterFacts>, service: &ServiceId) -> Option<bool
 
 /// Returns the callers that are watched together with the service.
 fn callers(graph: &ServiceGraph, service: &ServiceId) -> Vec<ServiceId> {
-    graph.callers(service).into_iter().filter(|caller| caller != service).take(CALLERS_MAX).collect()
+    graph
+        .callers(service)
+        .into_iter()
+        .filter(|caller| caller != service)
+        .take(CALLERS_MAX)
+        .collect()
 }
 
-/// Returns services of the same cluster that have no direct or indirect calls to or from this one, spread evenly over their names.
-fn peers(graph: &ServiceGraph, service: &ServiceId, acted_on: &BTreeSet<ServiceId>) -> Vec<ServiceId> {
+/// Returns services of the same cluster that have no direct or indirect calls to or from this one,
+/// spread evenly over their names.
+fn peers(
+    graph: &ServiceGraph,
+    service: &ServiceId,
+    acted_on: &BTreeSet<ServiceId>,
+) -> Vec<ServiceId> {
     let (above, below) = (graph.dependants(service), graph.dependencies(service));
     let unrelated = |of: &&ServiceId| {
-        *of != service && of.cluster == service.cluster && !above.contains_key(*of) && !below.contains_key(*of) && !acted_on.contains(*of)
+        *of != service
+            && of.cluster == service.cluster
+            && !above.contains_key(*of)
+            && !below.contains_key(*of)
+            && !acted_on.contains(*of)
     };
     let all: Vec<_> = graph.services().filter(unrelated).collect();
-    all.iter().step_by(all.len().div_ceil(PEERS_MAX).max(1)).map(|of| (*of).clone()).collect()
+    all.iter()
+        .step_by(all.len().div_ceil(PEERS_MAX).max(1))
+        .map(|of| (*of).clone())
+        .collect()
 }
 
-/// Returns the number of pods that may be not ready because of the action: those that it takes down and those that it adds.
+/// Returns the number of pods that may be not ready because of the action: those that it takes down
+/// and those that it adds.
 fn expected_unready_pods(entry: &LedgerEntry) -> (EntryId, u32) {
     let added = match entry.work.action().remediation {
         Remediation::Scale { replicas, from } => replicas.abs_diff(from),
@@ -560,10 +753,14 @@ type Level = Option<(f64, Option<f64>)>;
 fn service_level(detector: &Detector, service: &ServiceId) -> (Level, Level) {
     let (mut latency, mut errors) = (None, None);
     for series in detector.series_of(service) {
-        let Some((_, value)) = series.points.last() else { continue };
+        let Some((_, value)) = series.points.last() else {
+            continue;
+        };
         match series.symptom {
             // The detector stores latency in milliseconds.
-            Symptom::LatencyHigh => latency = Some((*value / 1000.0, series.expected.map(|e| e / 1000.0))),
+            Symptom::LatencyHigh => {
+                latency = Some((*value / 1000.0, series.expected.map(|e| e / 1000.0)))
+            }
             Symptom::ErrorRateHigh => errors = Some((*value, series.expected)),
             _ => {}
         }
@@ -573,7 +770,8 @@ fn service_level(detector: &Detector, service: &ServiceId) -> (Level, Level) {
 
 fn health(detector: &Detector, active: &[Anomaly], service: &ServiceId, at: Timestamp) -> Health {
     let (latency, errors) = service_level(detector, service);
-    // The detector reports an event as active for some time after it. Here it counts only while it still happens.
+    // The detector reports an event as active for some time after it. Here it counts only while it
+    // still happens.
     let fresh = |a: &&Anomaly| &a.service == service && at.since_ms(a.last_seen) <= EVENT_FRESH_MS;
     let mut symptoms: Vec<_> = active.iter().filter(fresh).map(|a| a.symptom).collect();
     symptoms.sort_unstable();

@@ -60,7 +60,9 @@ impl Drop for DirectoryLock {
 
 impl fmt::Debug for GitOpsExecutor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("GitOpsExecutor").field("places", &self.locations).finish_non_exhaustive()
+        f.debug_struct("GitOpsExecutor")
+            .field("places", &self.locations)
+            .finish_non_exhaustive()
     }
 }
 
@@ -71,14 +73,21 @@ impl GitOpsExecutor {
     /// # Errors
     /// Returns an error if the settings are invalid, a file cannot be used, or another
     /// process uses the directory.
-    pub fn open(settings: &GitOpsSettings, cluster: &ClusterName, state: &Path, clock: Clock) -> Result<Self, GitOpsError> {
+    pub fn open(
+        settings: &GitOpsSettings,
+        cluster: &ClusterName,
+        state: &Path,
+        clock: Clock,
+    ) -> Result<Self, GitOpsError> {
         if let Some(problem) = settings.problems().into_iter().next() {
             return Err(GitOpsError::Settings(problem));
         }
-        let unusable = |e: std::io::Error| GitOpsError::Unusable(format!("{}: {e}", state.display()));
+        let unusable =
+            |e: std::io::Error| GitOpsError::Unusable(format!("{}: {e}", state.display()));
         std::fs::create_dir_all(state).map_err(unusable)?;
         let lock = std::fs::File::create(state.join("lock")).map_err(unusable)?;
-        lock.try_lock().map_err(|_| GitOpsError::Locked(state.display().to_string()))?;
+        lock.try_lock()
+            .map_err(|_| GitOpsError::Locked(state.display().to_string()))?;
         let file = |name: &str| Some(name.to_owned()).filter(|name| !name.is_empty());
         let author = Arc::new(Author {
             name: settings.author_name.clone(),
@@ -86,11 +95,25 @@ impl GitOpsExecutor {
             signing_key_file: file(&settings.signing_key_file),
             allowed_signers_file: file(&settings.allowed_signers_file),
         });
-        let (git, http) = (Duration::from_secs(settings.git_timeout_s), Duration::from_secs(settings.http_timeout_s));
-        let entries = settings.entries.iter().filter(|entry| entry.cluster == cluster.as_str());
-        let location = |entry: &GitOpsEntry| Location::new(entry.clone(), author.clone(), state, git, http);
-        let locations = entries.map(location).collect::<Result<_, _>>().map_err(GitOpsError::Unusable)?;
-        Ok(Self { locations, clock, _lock: DirectoryLock(lock) })
+        let (git, http) = (
+            Duration::from_secs(settings.git_timeout_s),
+            Duration::from_secs(settings.http_timeout_s),
+        );
+        let entries = settings
+            .entries
+            .iter()
+            .filter(|entry| entry.cluster == cluster.as_str());
+        let location =
+            |entry: &GitOpsEntry| Location::new(entry.clone(), author.clone(), state, git, http);
+        let locations = entries
+            .map(location)
+            .collect::<Result<_, _>>()
+            .map_err(GitOpsError::Unusable)?;
+        Ok(Self {
+            locations,
+            clock,
+            _lock: DirectoryLock(lock),
+        })
     }
 
     /// Returns true if an entry of the settings covers the service's namespace.
@@ -102,13 +125,17 @@ impl GitOpsExecutor {
     /// Returns a watch on the controllers of its branches.
     #[must_use]
     pub fn deliveries(&self) -> DeliveryWatch {
-        let delivered = self.locations.iter().filter_map(|location| Some((location.mirror.name(), location.controller.clone()?)));
+        let delivered = self
+            .locations
+            .iter()
+            .filter_map(|location| Some((location.mirror.name(), location.controller.clone()?)));
         DeliveryWatch::new(delivered)
     }
 
     fn location(&self, service: &ServiceId) -> Option<&Location> {
         let is_of = |location: &&Location| {
-            location.entry.cluster == service.cluster.as_str() && location.entry.namespaces.contains(&service.namespace)
+            location.entry.cluster == service.cluster.as_str()
+                && location.entry.namespaces.contains(&service.namespace)
         };
         self.locations.iter().find(is_of)
     }
@@ -117,7 +144,10 @@ impl GitOpsExecutor {
         self.location(service).ok_or_else(|| {
             PortError::refused(
                 format!("a change of {service} in git"),
-                format!("no entry of the GitOps settings has the namespace {} of {}", service.namespace, service.cluster),
+                format!(
+                    "no entry of the GitOps settings has the namespace {} of {}",
+                    service.namespace, service.cluster
+                ),
             )
         })
     }
@@ -136,43 +166,97 @@ impl RemediationExecutor for GitOpsExecutor {
         let location = self.location_of(&action.service)?;
         let _guard = location.mirror.lock().await;
         let head = location.head().await?;
-        let token = location.fences(&head).await?.get(&Scope::of(&action.service)).copied();
+        let token = location
+            .fences(&head)
+            .await?
+            .get(&Scope::of(&action.service))
+            .copied();
         let mut reading = reading::read(location, work, &head).await?;
         plan::plan(work, &reading, Timestamp(0)).map_err(|why| refused(&at, &why))?;
         match &location.forge {
-            Some(forge) => reading.request = Some(request::ensure_checks_passed(location, forge, work, &head, &reading, self.now()).await?),
+            Some(forge) => {
+                reading.request = Some(
+                    request::ensure_checks_passed(
+                        location,
+                        forge,
+                        work,
+                        &head,
+                        &reading,
+                        self.now(),
+                    )
+                    .await?,
+                )
+            }
             None => location.mirror.check_push_permission(&head).await?,
         }
         let content = serde_json::to_value(&reading).map_err(|e| refused(&at, &e.to_string()))?;
-        Ok(TargetSnapshot { object: at, resource_version: head, token, content })
+        Ok(TargetSnapshot {
+            object: at,
+            resource_version: head,
+            token,
+            content,
+        })
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(
+        &self,
+        claimed: &ClaimedAction,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Receipt> {
         let (work, at) = (claimed.work(), &before.object);
         let location = self.location_of(&work.action().service)?;
         let reading = reading_of(location, work, before)?;
         // The branch already has a higher fence (I3). Refuse here, because the git server does not
         // compare tokens and would accept the push.
-        if before.token.is_some_and(|current| current > claimed.token()) {
+        if before
+            .token
+            .is_some_and(|current| current > claimed.token())
+        {
             return Err(refused(at, "it has accepted a higher fencing token"));
         }
         let to_error = |why: String| refused(at, &why);
         let planned = plan::plan(work, &reading, now).map_err(to_error)?;
         let scope = Scope::of(&work.action().service);
-        let message = trailer::act(work, claimed.entry(), at, &scope, claimed.token()).map_err(to_error)?;
+        let message =
+            trailer::act(work, claimed.entry(), at, &scope, claimed.token()).map_err(to_error)?;
         let _guard = location.mirror.lock().await;
         ensure_commits_fetched(location, before, &reading).await?;
-        let merged = reading.request.as_ref().map(|request| request.commit.as_str());
-        let commit = location.commit_and_push(&before.resource_version, merged, &planned.changes, &message, now).await?;
+        let merged = reading
+            .request
+            .as_ref()
+            .map(|request| request.commit.as_str());
+        let commit = location
+            .commit_and_push(
+                &before.resource_version,
+                merged,
+                &planned.changes,
+                &message,
+                now,
+            )
+            .await?;
         trigger_sync(location, &commit, now).await;
         Ok(receipt(before, claimed.entry(), planned, commit, now))
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(
+        &self,
+        entry: &EntryId,
+        token: FencingToken,
+        work: &Work,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Proof> {
         let location = self.location_of(&work.action().service)?;
         let reading = reading_of(location, work, before)?;
         let _guard = location.mirror.lock().await;
-        let claim = proof::Claim { entry, token, work, before, reading: &reading };
+        let claim = proof::Claim {
+            entry,
+            token,
+            work,
+            before,
+            reading: &reading,
+        };
         for _ in 0..ATTEMPTS_MAX {
             let raised = match proof::inspect(location, &claim).await.map_err(retryable)? {
                 proof::BranchState::Landed { commit, planned } => {
@@ -199,14 +283,20 @@ impl RemediationExecutor for GitOpsExecutor {
         let service = &work.action().service;
         let location = self.location_of(service)?;
         let _guard = location.mirror.lock().await;
-        location.raise_fences(&[(Scope::of(service), token)], self.now()).await.map_err(retryable)
+        location
+            .raise_fences(&[(Scope::of(service), token)], self.now())
+            .await
+            .map_err(retryable)
     }
 
     async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
         for location in &self.locations {
             let _guard = location.mirror.lock().await;
             let wanted: Vec<_> = location.scopes().map(|scope| (scope, token)).collect();
-            location.raise_fences(&wanted, self.now()).await.map_err(retryable)?;
+            location
+                .raise_fences(&wanted, self.now())
+                .await
+                .map_err(retryable)?;
         }
         Ok(())
     }
@@ -225,12 +315,18 @@ impl RemediationExecutor for GitOpsExecutor {
 /// Requests a sync once. The merge is the effect. If the request fails, the controller finds the
 /// commit later by itself, so the report does not wait for it.
 async fn trigger_sync(location: &Location, commit: &str, now: Timestamp) {
-    let Some(controller) = &location.controller else { return };
+    let Some(controller) = &location.controller else {
+        return;
+    };
     let mark = format!("{}/{commit}", now.0);
     match tokio::time::timeout(SYNC_WAIT, controller.request_sync(commit, &mark)).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::warn!(%error, %commit, "the change was pushed, but the sync request to the controller failed"),
-        Err(_) => tracing::warn!(%commit, "the change was pushed, but the sync request to the controller timed out"),
+        Ok(Err(error)) => {
+            tracing::warn!(%error, %commit, "the change was pushed, but the sync request to the controller failed")
+        }
+        Err(_) => {
+            tracing::warn!(%commit, "the change was pushed, but the sync request to the controller timed out")
+        }
     }
 }
 
@@ -245,8 +341,19 @@ fn retryable(error: PortError) -> PortError {
 
 /// Fetches the commits of the reading again if the local copy was lost since `prepare`. Commits are
 /// identified by their content, so this reads nothing new [M3].
-async fn ensure_commits_fetched(location: &Location, before: &TargetSnapshot, reading: &Reading) -> PortResult<()> {
-    let commits = || [Some(before.resource_version.as_str()), reading.request.as_ref().map(|r| r.commit.as_str())].into_iter().flatten();
+async fn ensure_commits_fetched(
+    location: &Location,
+    before: &TargetSnapshot,
+    reading: &Reading,
+) -> PortResult<()> {
+    let commits = || {
+        [
+            Some(before.resource_version.as_str()),
+            reading.request.as_ref().map(|r| r.commit.as_str()),
+        ]
+        .into_iter()
+        .flatten()
+    };
     for fetched in [false, true] {
         let mut all = true;
         for commit in commits() {
@@ -258,11 +365,23 @@ async fn ensure_commits_fetched(location: &Location, before: &TargetSnapshot, re
             (false, true) => {}
         }
     }
-    Err(PortError::Conflict { what: location.mirror.name() })
+    Err(PortError::Conflict {
+        what: location.mirror.name(),
+    })
 }
 
-fn receipt(before: &TargetSnapshot, entry: &EntryId, planned: Plan, commit: String, now: Timestamp) -> Receipt {
-    let Plan { before: mut fields_before, after: mut fields_after, .. } = planned;
+fn receipt(
+    before: &TargetSnapshot,
+    entry: &EntryId,
+    planned: Plan,
+    commit: String,
+    now: Timestamp,
+) -> Receipt {
+    let Plan {
+        before: mut fields_before,
+        after: mut fields_after,
+        ..
+    } = planned;
     fields_before.insert(STAMP.to_owned(), Value::Null);
     fields_after.insert(STAMP.to_owned(), json!(entry.as_str()));
     Receipt {
@@ -280,10 +399,18 @@ fn reading_of(location: &Location, work: &Work, before: &TargetSnapshot) -> Port
     if *at != plan::target(work.action()) {
         return Err(refused(at, "the prepared state belongs to another object"));
     }
-    let damaged = |why: String| PortError::Damaged { what: format!("the prepared state of {}/{}", at.namespace, at.name), why };
-    let reading: Reading = serde_json::from_value(before.content.clone()).map_err(|e| damaged(e.to_string()))?;
+    let damaged = |why: String| PortError::Damaged {
+        what: format!("the prepared state of {}/{}", at.namespace, at.name),
+        why,
+    };
+    let reading: Reading =
+        serde_json::from_value(before.content.clone()).map_err(|e| damaged(e.to_string()))?;
     if reading.branch != location.mirror.name() {
-        return Err(damaged(format!("it was read on {}, and the configuration now says {}", reading.branch, location.mirror.name())));
+        return Err(damaged(format!(
+            "it was read on {}, and the configuration now says {}",
+            reading.branch,
+            location.mirror.name()
+        )));
     }
     if !crate::git::is_object_id(&before.resource_version) {
         return Err(damaged("its version is not a commit id".to_owned()));

@@ -49,13 +49,22 @@ impl Api {
         let mut builder = picket_http::client_for(&base).timeout(timeout);
         if !ca_file.is_empty() {
             // CA bundles may contain comments in any encoding.
-            let pem = picket_files::read_text(ca_file).map(String::into_bytes).or_else(|_| std::fs::read(ca_file));
+            let pem = picket_files::read_text(ca_file)
+                .map(String::into_bytes)
+                .or_else(|_| std::fs::read(ca_file));
             let pem = pem.map_err(|e| format!("{ca_file}: cannot be read: {e}"))?;
-            let roots = picket_http::ca_certificates(&pem).map_err(|e| format!("{ca_file}: {e}"))?;
+            let roots =
+                picket_http::ca_certificates(&pem).map_err(|e| format!("{ca_file}: {e}"))?;
             builder = builder.tls_certs_only(roots);
         }
         let http = builder.build().map_err(|e| format!("{url}: {e}"))?;
-        Ok(Self { http, base, token_file: token_file.into(), credential, what })
+        Ok(Self {
+            http,
+            base,
+            token_file: token_file.into(),
+            credential,
+            what,
+        })
     }
 
     /// Builds the address of a path. Each segment is escaped.
@@ -69,45 +78,77 @@ impl Api {
     }
 
     /// Sends a read. Failed reads can be retried.
-    pub(crate) async fn get(&self, url: Url, headers: &[(&'static str, &'static str)]) -> PortResult<Value> {
-        self.call(self.http.request(Method::GET, url), headers, false).await
+    pub(crate) async fn get(
+        &self,
+        url: Url,
+        headers: &[(&'static str, &'static str)],
+    ) -> PortResult<Value> {
+        self.call(self.http.request(Method::GET, url), headers, false)
+            .await
     }
 
     /// Sends a write. Without a response, the outcome is unknown.
-    pub(crate) async fn send(&self, method: Method, url: Url, headers: &[(&'static str, &'static str)], body: &Value) -> PortResult<Value> {
-        self.call(self.http.request(method, url).json(body), headers, true).await
+    pub(crate) async fn send(
+        &self,
+        method: Method,
+        url: Url,
+        headers: &[(&'static str, &'static str)],
+        body: &Value,
+    ) -> PortResult<Value> {
+        self.call(self.http.request(method, url).json(body), headers, true)
+            .await
     }
 
-    async fn call(&self, mut request: RequestBuilder, headers: &[(&'static str, &'static str)], is_write: bool) -> PortResult<Value> {
+    async fn call(
+        &self,
+        mut request: RequestBuilder,
+        headers: &[(&'static str, &'static str)],
+        is_write: bool,
+    ) -> PortResult<Value> {
         let token = self.token().await?;
         request = match self.credential {
             Credential::Bearer => request.bearer_auth(token),
             Credential::PrivateToken => request.header("PRIVATE-TOKEN", token),
         };
-        let mut request = request.build().map_err(|e| self.refused(&e.without_url().to_string()))?;
+        let mut request = request
+            .build()
+            .map_err(|e| self.refused(&e.without_url().to_string()))?;
         for (name, value) in headers {
-            request.headers_mut().insert(*name, reqwest::header::HeaderValue::from_static(value));
+            request
+                .headers_mut()
+                .insert(*name, reqwest::header::HeaderValue::from_static(value));
         }
-        let answer = self.http.execute(request).await.map_err(|e| self.transport_error(&e, is_write))?;
+        let answer = self
+            .http
+            .execute(request)
+            .await
+            .map_err(|e| self.transport_error(&e, is_write))?;
         let status = answer.status();
         let body = self.body(answer, is_write).await?;
         if status.is_success() {
-            return serde_json::from_slice(&body).map_err(|_| self.unavailable("the response is not JSON"));
+            return serde_json::from_slice(&body)
+                .map_err(|_| self.unavailable("the response is not JSON"));
         }
         Err(self.by_status(status, &error_message(&body), is_write))
     }
 
     async fn token(&self) -> PortResult<String> {
         let file = &self.token_file;
-        let bytes = tokio::fs::read(file).await.map_err(|e| self.refused(&format!("{}: cannot be read: {e}", file.display())))?;
-        let text = picket_files::text::decode(&bytes).map_err(|e| self.refused(&format!("{}: {e}", file.display())))?;
-        let token = picket_files::word(&text).ok_or_else(|| self.refused(&format!("{}: it contains no token", file.display())))?;
+        let bytes = tokio::fs::read(file)
+            .await
+            .map_err(|e| self.refused(&format!("{}: cannot be read: {e}", file.display())))?;
+        let text = picket_files::text::decode(&bytes)
+            .map_err(|e| self.refused(&format!("{}: {e}", file.display())))?;
+        let token = picket_files::word(&text)
+            .ok_or_else(|| self.refused(&format!("{}: it contains no token", file.display())))?;
         Ok(token.to_owned())
     }
 
     async fn body(&self, answer: reqwest::Response, is_write: bool) -> PortResult<Vec<u8>> {
         match picket_http::Response::read(answer, RESPONSE_MAX_BYTES).await {
-            Ok(response) if response.is_truncated => Err(self.refused("the response is larger than 8 MiB")),
+            Ok(response) if response.is_truncated => {
+                Err(self.refused("the response is larger than 8 MiB"))
+            }
             Ok(response) => Ok(response.body),
             Err(error) => Err(self.transport_error(&error, is_write)),
         }
@@ -116,10 +157,16 @@ impl Api {
     fn by_status(&self, status: StatusCode, words: &str, is_write: bool) -> PortError {
         let why = format!("{status}: {words}");
         match status.as_u16() {
-            404 => PortError::NotFound { what: format!("the requested resource in {}", self.what) },
-            409 => PortError::Conflict { what: format!("the requested resource in {}", self.what) },
+            404 => PortError::NotFound {
+                what: format!("the requested resource in {}", self.what),
+            },
+            409 => PortError::Conflict {
+                what: format!("the requested resource in {}", self.what),
+            },
             408 | 425 | 429 => self.unavailable(&why),
-            500.. if is_write => PortError::Timeout { what: format!("{} ({why})", self.what) },
+            500.. if is_write => PortError::Timeout {
+                what: format!("{} ({why})", self.what),
+            },
             500.. => self.unavailable(&why),
             _ => self.refused(&why),
         }
@@ -127,9 +174,15 @@ impl Api {
 
     fn transport_error(&self, error: &reqwest::Error, is_write: bool) -> PortError {
         if is_write && !error.is_connect() {
-            return PortError::Timeout { what: self.what.to_owned() };
+            return PortError::Timeout {
+                what: self.what.to_owned(),
+            };
         }
-        let why = if error.is_timeout() { "the request timed out" } else { "no connection" };
+        let why = if error.is_timeout() {
+            "the request timed out"
+        } else {
+            "no connection"
+        };
         self.unavailable(why)
     }
 
@@ -140,7 +193,10 @@ impl Api {
 
     /// Creates an `Unavailable` error about this server.
     pub(crate) fn unavailable(&self, why: &str) -> PortError {
-        PortError::Unavailable { what: self.what.to_owned(), why: why.to_owned() }
+        PortError::Unavailable {
+            what: self.what.to_owned(),
+            why: why.to_owned(),
+        }
     }
 }
 
@@ -148,14 +204,27 @@ impl Api {
 /// servers return JSON with `message` or `error`.
 fn error_message(body: &[u8]) -> String {
     let json: Value = serde_json::from_slice(body).unwrap_or_default();
-    let text = ["message", "error"].iter().find_map(|key| json.get(key)).map_or_else(
-        || String::from_utf8_lossy(body).into_owned(),
-        |value| value.as_str().map_or_else(|| value.to_string(), ToOwned::to_owned),
-    );
-    text.chars().filter(|c| !c.is_control()).take(MESSAGE_CHARS_MAX).collect()
+    let text = ["message", "error"]
+        .iter()
+        .find_map(|key| json.get(key))
+        .map_or_else(
+            || String::from_utf8_lossy(body).into_owned(),
+            |value| {
+                value
+                    .as_str()
+                    .map_or_else(|| value.to_string(), ToOwned::to_owned)
+            },
+        );
+    text.chars()
+        .filter(|c| !c.is_control())
+        .take(MESSAGE_CHARS_MAX)
+        .collect()
 }
 
 /// Returns a text field of a response, or an empty text.
 pub(crate) fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
-    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+    value
+        .pointer(pointer)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
 }

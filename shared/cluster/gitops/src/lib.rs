@@ -21,7 +21,12 @@ mod settings;
 mod trailer;
 mod yaml;
 
-pub use delivery::{ArgoCd, Controller, Delivery, DeliveryController, DeliveryWatch, Flux, ManagedBy, managed_by};
+pub use delivery::{
+    ArgoCd, Controller, Delivery, DeliveryController, DeliveryWatch, Flux, ManagedBy, managed_by,
+};
 pub use executor::{GitOpsError, GitOpsExecutor};
 pub use routed::{Routed, Routes};
-pub use settings::{ControllerKind, ControllerSettings, ForgeKind, ForgeSettings, GitOpsEntry, GitOpsProblem, GitOpsSettings, Route};
+pub use settings::{
+    ControllerKind, ControllerSettings, ForgeKind, ForgeSettings, GitOpsEntry, GitOpsProblem,
+    GitOpsSettings, Route,
+};

@@ -48,21 +48,44 @@ impl Location {
     ///
     /// # Errors
     /// Returns an error if a file or folder cannot be used.
-    pub(crate) fn new(entry: GitOpsEntry, author: Arc<Author>, state: &Path, git: Duration, http: Duration) -> Result<Self, String> {
-        let key = Digest::of(format!("{}\n{}\n{}", entry.repository, entry.branch, entry.path).as_bytes());
+    pub(crate) fn new(
+        entry: GitOpsEntry,
+        author: Arc<Author>,
+        state: &Path,
+        git: Duration,
+        http: Duration,
+    ) -> Result<Self, String> {
+        let key = Digest::of(
+            format!("{}\n{}\n{}", entry.repository, entry.branch, entry.path).as_bytes(),
+        );
         let folder = state.join(&key.0[..16]);
-        std::fs::create_dir_all(&folder).map_err(|e| format!("{}: cannot be created: {e}", folder.display()))?;
+        std::fs::create_dir_all(&folder)
+            .map_err(|e| format!("{}: cannot be created: {e}", folder.display()))?;
         let transport = entry.transport().unwrap_or(Transport::File);
-        let access = Access::of(&entry, transport, state).map_err(|e| format!("{}: {e}", state.display()))?;
-        let mirror = Mirror::new(Git::new(folder, access, git), entry.repository.clone(), entry.branch.clone());
+        let access = Access::of(&entry, transport, state)
+            .map_err(|e| format!("{}: {e}", state.display()))?;
+        let mirror = Mirror::new(
+            Git::new(folder, access, git),
+            entry.repository.clone(),
+            entry.branch.clone(),
+        );
         let forge = Forge::of(&entry.forge, http)?;
         let controller = Controller::of(&entry.controller, http)?;
-        Ok(Self { entry, mirror, forge, controller, author, fences: Mutex::default() })
+        Ok(Self {
+            entry,
+            mirror,
+            forge,
+            controller,
+            author,
+            fences: Mutex::default(),
+        })
     }
 
     /// Updates the local copy and returns the branch's head.
     pub(crate) async fn head(&self) -> PortResult<String> {
-        self.mirror.fetch(if self.forge.is_some() { REQUESTS } else { "" }).await
+        self.mirror
+            .fetch(if self.forge.is_some() { REQUESTS } else { "" })
+            .await
     }
 
     /// Returns the file of allowed signers, if there is one.
@@ -80,9 +103,17 @@ impl Location {
 
     /// Returns the fences on the branch as of `head`.
     pub(crate) async fn fences(&self, head: &str) -> PortResult<BTreeMap<Scope, FencingToken>> {
-        let known = self.fences.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let known = self
+            .fences
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         // If the history was rewritten, read all fences again.
-        let known = if self.mirror.is_ancestor(&known.head, head).await? { known } else { Fences::default() };
+        let known = if self.mirror.is_ancestor(&known.head, head).await? {
+            known
+        } else {
+            Fences::default()
+        };
         let query = Query {
             until: head,
             since: Some(known.head.as_str()).filter(|since| !since.is_empty()),
@@ -92,13 +123,22 @@ impl Location {
             allowed_signers: self.allowed_signers(),
         };
         let mut tokens = known.tokens;
-        for commit in self.mirror.commits(query).await?.iter().filter(|commit| self.is_ours(commit)) {
+        for commit in self
+            .mirror
+            .commits(query)
+            .await?
+            .iter()
+            .filter(|commit| self.is_ours(commit))
+        {
             for (scope, token) in trailer::read(&commit.message).tokens {
                 let current = tokens.entry(scope).or_default();
                 *current = token.max(*current);
             }
         }
-        *self.fences.lock().unwrap_or_else(PoisonError::into_inner) = Fences { head: head.to_owned(), tokens: tokens.clone() };
+        *self.fences.lock().unwrap_or_else(PoisonError::into_inner) = Fences {
+            head: head.to_owned(),
+            tokens: tokens.clone(),
+        };
         Ok(tokens)
     }
 
@@ -112,21 +152,46 @@ impl Location {
         message: &str,
         at: Timestamp,
     ) -> PortResult<String> {
-        let commit = self.mirror.create_commit(&NewCommit { base: head, merged, changes, message, at }, &self.author).await?;
-        self.mirror.push(&self.mirror.reference(), Some(&commit), Lease::At(head)).await?;
+        let commit = self
+            .mirror
+            .create_commit(
+                &NewCommit {
+                    base: head,
+                    merged,
+                    changes,
+                    message,
+                    at,
+                },
+                &self.author,
+            )
+            .await?;
+        self.mirror
+            .push(&self.mirror.reference(), Some(&commit), Lease::At(head))
+            .await?;
         Ok(commit)
     }
 
     /// Raises fences on the current head until a read confirms them.
-    pub(crate) async fn raise_fences(&self, wanted: &[(Scope, FencingToken)], at: Timestamp) -> PortResult<()> {
+    pub(crate) async fn raise_fences(
+        &self,
+        wanted: &[(Scope, FencingToken)],
+        at: Timestamp,
+    ) -> PortResult<()> {
         for _ in 0..ATTEMPTS_MAX {
             let head = self.head().await?;
             let current = self.fences(&head).await?;
-            let missing: Vec<_> = wanted.iter().filter(|(scope, token)| current.get(scope) < Some(token)).cloned().collect();
+            let missing: Vec<_> = wanted
+                .iter()
+                .filter(|(scope, token)| current.get(scope) < Some(token))
+                .cloned()
+                .collect();
             if missing.is_empty() {
                 return Ok(());
             }
-            match self.commit_and_push(&head, None, &[], &trailer::fence(&missing), at).await {
+            match self
+                .commit_and_push(&head, None, &[], &trailer::fence(&missing), at)
+                .await
+            {
                 // The next iteration checks the result.
                 Ok(_) | Err(PortError::Conflict { .. }) => {}
                 Err(error) => return Err(error),
@@ -140,11 +205,18 @@ impl Location {
 
     /// Returns the scopes of its namespaces.
     pub(crate) fn scopes(&self) -> impl Iterator<Item = Scope> {
-        self.entry.namespaces.iter().map(|namespace| Scope::Namespace(self.entry.cluster.as_str().into(), namespace.clone()))
+        self.entry.namespaces.iter().map(|namespace| {
+            Scope::Namespace(self.entry.cluster.as_str().into(), namespace.clone())
+        })
     }
 
     /// Returns the trailers of Picket's commits between two commits, newest first.
-    pub(crate) async fn actions_between(&self, since: &str, until: &str, path: &str) -> PortResult<Vec<Trailers>> {
+    pub(crate) async fn actions_between(
+        &self,
+        since: &str,
+        until: &str,
+        path: &str,
+    ) -> PortResult<Vec<Trailers>> {
         let query = Query {
             until,
             since: Some(since),
@@ -154,6 +226,10 @@ impl Location {
             allowed_signers: self.allowed_signers(),
         };
         let commits = self.mirror.commits(query).await?;
-        Ok(commits.iter().filter(|commit| self.is_ours(commit)).map(|commit| trailer::read(&commit.message)).collect())
+        Ok(commits
+            .iter()
+            .filter(|commit| self.is_ours(commit))
+            .map(|commit| trailer::read(&commit.message))
+            .collect())
     }
 }

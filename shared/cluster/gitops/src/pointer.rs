@@ -8,7 +8,11 @@ pub(crate) type Fields = BTreeMap<String, Value>;
 
 /// Splits a pointer into unescaped steps.
 pub(crate) fn steps(pointer: &str) -> Vec<String> {
-    pointer.split('/').skip(1).map(|step| step.replace("~1", "/").replace("~0", "~")).collect()
+    pointer
+        .split('/')
+        .skip(1)
+        .map(|step| step.replace("~1", "/").replace("~0", "~"))
+        .collect()
 }
 
 /// Escapes a step.
@@ -17,16 +21,26 @@ pub(crate) fn step(key: &str) -> String {
 }
 
 /// Returns the values at the pointers.
-pub(crate) fn values_at<'a>(object: &Value, pointers: impl IntoIterator<Item = &'a String>) -> Fields {
+pub(crate) fn values_at<'a>(
+    object: &Value,
+    pointers: impl IntoIterator<Item = &'a String>,
+) -> Fields {
     let at = |pointer: &String| object.pointer(pointer).cloned().unwrap_or(Value::Null);
-    pointers.into_iter().map(|pointer| (pointer.clone(), at(pointer))).collect()
+    pointers
+        .into_iter()
+        .map(|pointer| (pointer.clone(), at(pointer)))
+        .collect()
 }
 
 /// Sets a field and creates missing maps. `null` removes the field and the maps that become empty.
 /// Returns `None` if the pointer does not fit the object.
 pub(crate) fn set(object: &mut Value, pointer: &str, value: &Value) -> Option<()> {
     let steps = steps(pointer);
-    if value.is_null() { remove(object, &steps) } else { write(object, &steps, value) }
+    if value.is_null() {
+        remove(object, &steps)
+    } else {
+        write(object, &steps, value)
+    }
 }
 
 fn write(object: &mut Value, steps: &[String], value: &Value) -> Option<()> {
@@ -72,7 +86,10 @@ mod tests {
         let mut object = json!({"spec": {"list": [{"name": "a"}]}});
         set(&mut object, "/spec/list/0/limits/memory", &json!("1Gi")).unwrap();
         set(&mut object, "/a~1b", &json!(1)).unwrap();
-        assert_eq!(object, json!({"spec": {"list": [{"name": "a", "limits": {"memory": "1Gi"}}]}, "a/b": 1}));
+        assert_eq!(
+            object,
+            json!({"spec": {"list": [{"name": "a", "limits": {"memory": "1Gi"}}]}, "a/b": 1})
+        );
         assert_eq!(values_at(&object, [&"/a~1b".to_owned()])["/a~1b"], 1);
         set(&mut object, "/spec/list/0/limits/memory", &Value::Null).unwrap();
         assert_eq!(object, json!({"spec": {"list": [{"name": "a"}]}, "a/b": 1}));

@@ -50,16 +50,24 @@ pub(crate) async fn inspect(location: &Location, claim: &Claim<'_>) -> PortResul
     let read = claim.before.resource_version.as_str();
     let head = match location.head().await {
         Ok(head) => head,
-        Err(PortError::NotFound { what }) => return Ok(BranchState::CannotTell(format!("{what} does not exist any more"))),
+        Err(PortError::NotFound { what }) => {
+            return Ok(BranchState::CannotTell(format!(
+                "{what} does not exist any more"
+            )));
+        }
         Err(error) => return Err(error),
     };
     if head == read {
         return Ok(BranchState::Unmoved);
     }
     if !location.mirror.is_ancestor(read, &head).await? {
-        return Ok(BranchState::CannotTell(format!("the history of {} was rewritten since", location.mirror.name())));
+        return Ok(BranchState::CannotTell(format!(
+            "the history of {} was rewritten since",
+            location.mirror.name()
+        )));
     }
-    let containing = trailer::action_id(claim.entry).map_err(|why| crate::reading::refused(&claim.before.object, &why))?;
+    let containing = trailer::action_id(claim.entry)
+        .map_err(|why| crate::reading::refused(&claim.before.object, &why))?;
     let query = Query {
         until: &head,
         since: Some(read),
@@ -69,34 +77,58 @@ pub(crate) async fn inspect(location: &Location, claim: &Claim<'_>) -> PortResul
         allowed_signers: location.allowed_signers(),
     };
     let commits = location.mirror.commits(query).await?;
-    let has_entry_id = |commit: &&Commit| trailer::read(&commit.message).action_id.as_deref() == Some(claim.entry.as_str());
+    let has_entry_id = |commit: &&Commit| {
+        trailer::read(&commit.message).action_id.as_deref() == Some(claim.entry.as_str())
+    };
     let candidates: Vec<_> = commits.iter().filter(has_entry_id).collect();
     for commit in &candidates {
         if let Some(planned) = verify_commit(location, claim, commit).await? {
-            return Ok(BranchState::Landed { commit: commit.id.clone(), planned });
+            return Ok(BranchState::Landed {
+                commit: commit.id.clone(),
+                planned,
+            });
         }
     }
     Ok(match candidates.first() {
         None => BranchState::Superseded,
-        Some(other) => {
-            BranchState::CannotTell(format!("{} has the entry's id but is not the commit that Picket would have created", other.id))
-        }
+        Some(other) => BranchState::CannotTell(format!(
+            "{} has the entry's id but is not the commit that Picket would have created",
+            other.id
+        )),
     })
 }
 
 /// Returns the planned changes if the commit is what the claim would have created: the same
 /// parents, tree and trailers, committed by Picket. Only the date may differ.
-async fn verify_commit(location: &Location, claim: &Claim<'_>, commit: &Commit) -> PortResult<Option<Plan>> {
-    let merged = claim.reading.request.iter().map(|request| request.commit.as_str());
-    let parents: Vec<&str> = std::iter::once(claim.before.resource_version.as_str()).chain(merged).collect();
+async fn verify_commit(
+    location: &Location,
+    claim: &Claim<'_>,
+    commit: &Commit,
+) -> PortResult<Option<Plan>> {
+    let merged = claim
+        .reading
+        .request
+        .iter()
+        .map(|request| request.commit.as_str());
+    let parents: Vec<&str> = std::iter::once(claim.before.resource_version.as_str())
+        .chain(merged)
+        .collect();
     let scope = Scope::of(&claim.work.action().service);
     let trailers = trailer::read(&commit.message);
-    if commit.parents != parents || !location.is_ours(commit) || trailers.tokens != [(scope, claim.token)] {
+    if commit.parents != parents
+        || !location.is_ours(commit)
+        || trailers.tokens != [(scope, claim.token)]
+    {
         return Ok(None);
     }
     let at = Timestamp(commit.at_s.saturating_mul(1000));
-    let Ok(planned) = plan::plan(claim.work, claim.reading, at) else { return Ok(None) };
-    let tree = location.mirror.tree(&claim.before.resource_version, &planned.changes).await?;
+    let Ok(planned) = plan::plan(claim.work, claim.reading, at) else {
+        return Ok(None);
+    };
+    let tree = location
+        .mirror
+        .tree(&claim.before.resource_version, &planned.changes)
+        .await?;
     Ok((tree == commit.tree).then_some(planned))
 }
 
@@ -105,12 +137,23 @@ async fn verify_commit(location: &Location, claim: &Claim<'_>, commit: &Commit) 
 ///
 /// One more than the token is enough: the tokens of a scope strictly increase (I2), so the next
 /// claim has at least this token.
-pub(crate) async fn fence(location: &Location, claim: &Claim<'_>, now: Timestamp) -> PortResult<()> {
-    let above = FencingToken(claim.token.0.saturating_add(1)).max(claim.before.token.unwrap_or_default());
+pub(crate) async fn fence(
+    location: &Location,
+    claim: &Claim<'_>,
+    now: Timestamp,
+) -> PortResult<()> {
+    let above =
+        FencingToken(claim.token.0.saturating_add(1)).max(claim.before.token.unwrap_or_default());
     let message = trailer::fence(&[(Scope::of(&claim.work.action().service), above)]);
-    match location.commit_and_push(&claim.before.resource_version, None, &[], &message, now).await {
+    match location
+        .commit_and_push(&claim.before.resource_version, None, &[], &message, now)
+        .await
+    {
         // The next read shows whether the fence landed.
-        Err(PortError::Timeout { what }) => Err(PortError::Unavailable { what, why: "the push timed out".to_owned() }),
+        Err(PortError::Timeout { what }) => Err(PortError::Unavailable {
+            what,
+            why: "the push timed out".to_owned(),
+        }),
         done => done.map(drop),
     }
 }

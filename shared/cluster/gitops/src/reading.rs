@@ -25,9 +25,15 @@ struct Folder {
 pub(crate) async fn read(location: &Location, work: &Work, head: &str) -> PortResult<Reading> {
     let action = work.action();
     let at = plan::target(action);
-    let mut reading = Reading { branch: location.mirror.name(), ..Reading::default() };
+    let mut reading = Reading {
+        branch: location.mirror.name(),
+        ..Reading::default()
+    };
     if matches!(action.remediation, Remediation::RenewCertificate { .. }) {
-        return Err(refused(&at, "a certificate can be renewed only through the cluster's API, not through git"));
+        return Err(refused(
+            &at,
+            "a certificate can be renewed only through the cluster's API, not through git",
+        ));
     }
     if let Remediation::Quarantine = action.remediation {
         policy(location, action, head, &mut reading).await?;
@@ -41,7 +47,9 @@ pub(crate) async fn read(location: &Location, work: &Work, head: &str) -> PortRe
         Work::Do { action } if matches!(action.remediation, Remediation::Rollback { .. }) => {
             reading.earlier = other_template(location, head, &reading, &at).await?;
         }
-        Work::Undo { receipt, .. } => read_for_undo(location, head, &at, receipt, &mut reading).await?,
+        Work::Undo { receipt, .. } => {
+            read_for_undo(location, head, &at, receipt, &mut reading).await?
+        }
         Work::Do { .. } => {}
     }
     Ok(reading)
@@ -52,32 +60,67 @@ async fn folder(location: &Location, head: &str, name: &str) -> PortResult<Folde
     let entries = location.mirror.entries(head, below).await?;
     let naming = location.mirror.files_containing(head, below, name).await?;
     let is_yaml = |path: &str| path.ends_with(".yaml") || path.ends_with(".yml");
-    let is_manifest = |entry: &&Entry| is_yaml(&entry.path) && !manifest::is_kustomization(&entry.path) && naming.contains(&entry.path);
+    let is_manifest = |entry: &&Entry| {
+        is_yaml(&entry.path)
+            && !manifest::is_kustomization(&entry.path)
+            && naming.contains(&entry.path)
+    };
     let manifests: Vec<Entry> = entries.iter().filter(is_manifest).cloned().collect();
-    let kustomizations: Vec<Entry> = entries.iter().filter(|entry| manifest::is_kustomization(&entry.path)).cloned().collect();
-    let charts = entries.iter().filter(|entry| entry.path.rsplit('/').next() == Some("Chart.yaml"));
+    let kustomizations: Vec<Entry> = entries
+        .iter()
+        .filter(|entry| manifest::is_kustomization(&entry.path))
+        .cloned()
+        .collect();
+    let charts = entries
+        .iter()
+        .filter(|entry| entry.path.rsplit('/').next() == Some("Chart.yaml"));
     Ok(Folder {
-        charts: charts.map(|entry| manifest::folder_of(&entry.path).to_owned()).collect(),
+        charts: charts
+            .map(|entry| manifest::folder_of(&entry.path).to_owned())
+            .collect(),
         manifests: location.mirror.files(&manifests).await?,
         kustomizations: location.mirror.files(&kustomizations).await?,
     })
 }
 
 /// Returns the only manifest of the object, provided that a change of it reaches the cluster.
-fn editable_manifest(location: &Location, folder: &Folder, at: &ObjectRef, kind: RemediationKind) -> PortResult<(File, Manifest)> {
+fn editable_manifest(
+    location: &Location,
+    folder: &Folder,
+    at: &ObjectRef,
+    kind: RemediationKind,
+) -> PortResult<(File, Manifest)> {
     let to_error = |why: String| refused(at, &why);
     let wanted = plan::object_key(at);
     let (index, manifest) = manifest::find(&folder.manifests, wanted)
         .map_err(to_error)?
-        .ok_or_else(|| refused(at, &format!("no manifest below `{}` of {} defines it", location.entry.folder(), location.mirror.name())))?;
+        .ok_or_else(|| {
+            refused(
+                at,
+                &format!(
+                    "no manifest below `{}` of {} defines it",
+                    location.entry.folder(),
+                    location.mirror.name()
+                ),
+            )
+        })?;
     let file = &folder.manifests[index];
-    if let Some(chart) = folder.charts.iter().find(|chart| is_below(&file.path, chart)) {
-        return Err(refused(at, &format!("{} belongs to the Helm chart in `{chart}`", file.path)));
+    if let Some(chart) = folder
+        .charts
+        .iter()
+        .find(|chart| is_below(&file.path, chart))
+    {
+        return Err(refused(
+            at,
+            &format!("{} belongs to the Helm chart in `{chart}`", file.path),
+        ));
     }
     if let Some(why) = manifest::obstacle(&folder.kustomizations, wanted.kind, wanted.name, kind) {
         return Err(refused(at, &why));
     }
-    if let Some(why) = namespace_mismatch(&location.entry, folder, &file.path, &manifest, at).map_err(to_error)? {
+    if let Some(why) =
+        namespace_mismatch(&location.entry, folder, &file.path, &manifest, at).map_err(to_error)?
+    {
         return Err(refused(at, &why));
     }
     Ok((file.clone(), manifest))
@@ -93,73 +136,140 @@ fn namespace_mismatch(
 ) -> Result<Option<String>, String> {
     let declared = manifest::namespace_of(&folder.kustomizations, path)?;
     Ok(match declared {
-        Some(other) if other != at.namespace => Some(format!("a kustomization puts {path} into the namespace {other}")),
-        None if !manifest.names_namespace && entry.namespaces.len() > 1 => {
-            Some(format!("{path} specifies no namespace, and the folder covers several"))
-        }
+        Some(other) if other != at.namespace => Some(format!(
+            "a kustomization puts {path} into the namespace {other}"
+        )),
+        None if !manifest.names_namespace && entry.namespaces.len() > 1 => Some(format!(
+            "{path} specifies no namespace, and the folder covers several"
+        )),
         _ => None,
     })
 }
 
 fn is_below(path: &str, folder: &str) -> bool {
-    folder.is_empty() || path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'))
+    folder.is_empty()
+        || path
+            .strip_prefix(folder)
+            .is_some_and(|rest| rest.starts_with('/'))
 }
 
 /// The policy's file is placed next to the manifest of the Deployment, and is listed in
 /// the same kustomizations.
-async fn policy(location: &Location, action: &Action, head: &str, reading: &mut Reading) -> PortResult<()> {
+async fn policy(
+    location: &Location,
+    action: &Action,
+    head: &str,
+    reading: &mut Reading,
+) -> PortResult<()> {
     let service = &action.service;
     let at = plan::target(action);
-    let deployment = ObjectRef { kind: format!("{}Deployment", IN_GIT), namespace: service.namespace.clone(), name: service.name.clone() };
+    let deployment = ObjectRef {
+        kind: format!("{}Deployment", IN_GIT),
+        namespace: service.namespace.clone(),
+        name: service.name.clone(),
+    };
     let folder = folder(location, head, &service.name).await?;
     let (file, manifest) = editable_manifest(location, &folder, &deployment, action.kind())?;
     if let Some(why) = plan::unmanaged_reason(&manifest.object) {
         return Err(refused(&deployment, why));
     }
-    reading.pod_labels = manifest.object.pointer("/spec/selector/matchLabels").filter(|labels| labels.is_object()).cloned();
+    reading.pod_labels = manifest
+        .object
+        .pointer("/spec/selector/matchLabels")
+        .filter(|labels| labels.is_object())
+        .cloned();
     let name = plan::file_name(&service.name);
     reading.path = manifest::joined(manifest::folder_of(&file.path), &name);
     // The policy's name contains the service's name, so the folder's files include it.
     let to_error = |why: String| refused(&at, &why);
-    reading.file = match manifest::find(&folder.manifests, plan::object_key(&at)).map_err(to_error)? {
-        Some((index, _)) if folder.manifests[index].path == reading.path => Some(folder.manifests[index].clone()),
-        Some((index, _)) => return Err(refused(&at, &format!("{} already defines a policy with this name", folder.manifests[index].path))),
-        None if location.mirror.file(head, &reading.path).await?.is_some() => {
-            return Err(refused(&at, &format!("{} already exists with other content", reading.path)));
-        }
-        None => None,
-    };
+    reading.file =
+        match manifest::find(&folder.manifests, plan::object_key(&at)).map_err(to_error)? {
+            Some((index, _)) if folder.manifests[index].path == reading.path => {
+                Some(folder.manifests[index].clone())
+            }
+            Some((index, _)) => {
+                return Err(refused(
+                    &at,
+                    &format!(
+                        "{} already defines a policy with this name",
+                        folder.manifests[index].path
+                    ),
+                ));
+            }
+            None if location.mirror.file(head, &reading.path).await?.is_some() => {
+                return Err(refused(
+                    &at,
+                    &format!("{} already exists with other content", reading.path),
+                ));
+            }
+            None => None,
+        };
     let listing = manifest::listing(&folder.kustomizations, &file.path, &name).map_err(to_error)?;
-    let there = manifest::listing(&folder.kustomizations, &reading.path, &name).map_err(to_error)?;
-    let missing = listing.into_iter().filter(|(file, _)| !there.iter().any(|(other, _)| other.path == file.path));
-    reading.listed_in = missing.map(|(file, listed)| (file.clone(), listed)).collect();
+    let there =
+        manifest::listing(&folder.kustomizations, &reading.path, &name).map_err(to_error)?;
+    let missing = listing
+        .into_iter()
+        .filter(|(file, _)| !there.iter().any(|(other, _)| other.path == file.path));
+    reading.listed_in = missing
+        .map(|(file, listed)| (file.clone(), listed))
+        .collect();
     Ok(())
 }
 
 /// Returns the newest earlier version of the file with a different pod template, along
 /// the branch's first parents.
-async fn other_template(location: &Location, head: &str, reading: &Reading, at: &ObjectRef) -> PortResult<Option<String>> {
-    let Some(file) = &reading.file else { return Ok(None) };
+async fn other_template(
+    location: &Location,
+    head: &str,
+    reading: &Reading,
+    at: &ObjectRef,
+) -> PortResult<Option<String>> {
+    let Some(file) = &reading.file else {
+        return Ok(None);
+    };
     let wanted = plan::object_key(at);
-    let template =
-        |text: &str| manifest::find_unique(text, wanted).ok().and_then(|manifest| manifest.object.pointer("/spec/template").cloned());
+    let template = |text: &str| {
+        manifest::find_unique(text, wanted)
+            .ok()
+            .and_then(|manifest| manifest.object.pointer("/spec/template").cloned())
+    };
     let now = template(&file.text);
     let (path, allowed_signers) = (Some(file.path.as_str()), location.allowed_signers());
-    let query = Query { until: head, since: None, containing: None, path, max: HISTORY_MAX, allowed_signers };
+    let query = Query {
+        until: head,
+        since: None,
+        containing: None,
+        path,
+        max: HISTORY_MAX,
+        allowed_signers,
+    };
     let mut made_by = None;
     for commit in location.mirror.commits(query).await? {
-        let Some(earlier) = location.mirror.file(&commit.id, &file.path).await? else { return Ok(None) };
+        let Some(earlier) = location.mirror.file(&commit.id, &file.path).await? else {
+            return Ok(None);
+        };
         match template(&earlier.text) {
             // An earlier version cannot be parsed, so the history is unusable.
             None => return Ok(None),
             Some(other) if Some(&other) != now.as_ref() => {
                 // If a rollback created the current template, the version before it is the one
                 // that was rolled back.
-                let is_rollback = |by: &Trailers| by.act.as_deref() == Some(RemediationKind::Rollback.as_str()) && by.undoes.is_none();
+                let is_rollback = |by: &Trailers| {
+                    by.act.as_deref() == Some(RemediationKind::Rollback.as_str())
+                        && by.undoes.is_none()
+                };
                 let rolled_back = made_by.as_ref().is_some_and(is_rollback);
-                return if rolled_back { Err(refused(at, "it was rolled back already")) } else { Ok(Some(earlier.text)) };
+                return if rolled_back {
+                    Err(refused(at, "it was rolled back already"))
+                } else {
+                    Ok(Some(earlier.text))
+                };
             }
-            Some(_) => made_by = location.is_ours(&commit).then(|| trailer::read(&commit.message)),
+            Some(_) => {
+                made_by = location
+                    .is_ours(&commit)
+                    .then(|| trailer::read(&commit.message))
+            }
         }
     }
     Ok(None)
@@ -167,24 +277,56 @@ async fn other_template(location: &Location, head: &str, reading: &Reading, at: 
 
 /// Checks [M5]: the action's commit must be on the branch and must be Picket's
 /// last change of this object.
-async fn read_for_undo(location: &Location, head: &str, at: &ObjectRef, receipt: &Receipt, reading: &mut Reading) -> PortResult<()> {
-    let (act, before) = (receipt.resource_version_after.as_str(), receipt.resource_version_before.as_str());
+async fn read_for_undo(
+    location: &Location,
+    head: &str,
+    at: &ObjectRef,
+    receipt: &Receipt,
+    reading: &mut Reading,
+) -> PortResult<()> {
+    let (act, before) = (
+        receipt.resource_version_after.as_str(),
+        receipt.resource_version_before.as_str(),
+    );
     if !location.mirror.is_ancestor(act, head).await? {
-        return Err(refused(at, "the action's commit is not on the branch any more"));
+        return Err(refused(
+            at,
+            "the action's commit is not on the branch any more",
+        ));
     }
-    let commit = location.mirror.commit_of(act, location.allowed_signers()).await?;
-    let stamp = receipt.after.get(plan::STAMP).and_then(serde_json::Value::as_str);
+    let commit = location
+        .mirror
+        .commit_of(act, location.allowed_signers())
+        .await?;
+    let stamp = receipt
+        .after
+        .get(plan::STAMP)
+        .and_then(serde_json::Value::as_str);
     if stamp.is_none() || trailer::read(&commit.message).action_id.as_deref() != stamp {
-        return Err(refused(at, "the action's commit does not have the receipt's stamp"));
+        return Err(refused(
+            at,
+            "the action's commit does not have the receipt's stamp",
+        ));
     }
     let target = trailer::named(at);
     let later = location.actions_between(act, head, &reading.path).await?;
-    if later.iter().any(|trailers| trailers.action_id.is_some() && trailers.target.as_ref() == Some(&target)) {
+    if later
+        .iter()
+        .any(|trailers| trailers.action_id.is_some() && trailers.target.as_ref() == Some(&target))
+    {
         return Err(refused(at, "another action has changed it since"));
     }
     if location.mirror.is_ancestor(before, act).await? {
-        reading.earlier = location.mirror.file(before, &reading.path).await?.map(|file| file.text);
-        reading.left = location.mirror.file(act, &reading.path).await?.map(|file| file.text);
+        reading.earlier = location
+            .mirror
+            .file(before, &reading.path)
+            .await?
+            .map(|file| file.text);
+        reading.left = location
+            .mirror
+            .file(act, &reading.path)
+            .await?
+            .map(|file| file.text);
     }
     Ok(())
 }

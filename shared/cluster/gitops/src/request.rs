@@ -42,11 +42,20 @@ pub(crate) async fn ensure_checks_passed(
     };
     let title = format!("picket: {}", sentence(work));
     let body = body_of(work);
-    let wanted = NewRequest { branch: &branch, commit: &requested.commit, base: &location.entry.branch, title: &title, body: &body };
+    let wanted = NewRequest {
+        branch: &branch,
+        commit: &requested.commit,
+        base: &location.entry.branch,
+        title: &title,
+        body: &body,
+    };
     let request = forge.request(&wanted).await?;
     match forge.checks(&requested.commit).await? {
         Checks::Passed => Ok(requested),
-        Checks::Failed(which) => Err(refused(&at, &format!("checks of {} have failed: {which}", request.url))),
+        Checks::Failed(which) => Err(refused(
+            &at,
+            &format!("checks of {} have failed: {which}", request.url),
+        )),
         Checks::Pending(which) => Err(PortError::Unavailable {
             what: format!("the merge of {}", request.url),
             why: format!("its checks have not passed yet: {which}"),
@@ -55,10 +64,15 @@ pub(crate) async fn ensure_checks_passed(
 }
 
 fn body_of(work: &Work) -> String {
-    let evidence =
-        "Picket's ledger records the reason and the required approvals under the digest below. The merge commit names the ledger entry.";
-    let how = "Picket merges this request when its checks pass and the ledger permits it. Close it to reject this specific change.";
-    format!("{}.\n\n{evidence}\n\n{how}\n\nWork: `{}`\n", sentence(work), work.digest())
+    let evidence = "Picket's ledger records the reason and the required approvals under the \
+                    digest below. The merge commit names the ledger entry.";
+    let how = "Picket merges this request when its checks pass and the ledger permits it. Close \
+               it to reject this specific change.";
+    format!(
+        "{}.\n\n{evidence}\n\n{how}\n\nWork: `{}`\n",
+        sentence(work),
+        work.digest()
+    )
 }
 
 /// Returns the existing request branch if it contains exactly this work, based on
@@ -71,62 +85,133 @@ async fn reusable_request(
     name: &str,
 ) -> PortResult<Option<CheckedRequest>> {
     let mirror = &location.mirror;
-    let Some(commit) = mirror.request(name).await? else { return Ok(None) };
+    let Some(commit) = mirror.request(name).await? else {
+        return Ok(None);
+    };
     // It was already merged, so this is a repetition of the same action.
     if mirror.is_ancestor(&commit, head).await? {
         return Ok(None);
     }
-    let made = mirror.commit_of(&commit, location.allowed_signers()).await?;
-    let [parent] = made.parents.as_slice() else { return Ok(None) };
+    let made = mirror
+        .commit_of(&commit, location.allowed_signers())
+        .await?;
+    let [parent] = made.parents.as_slice() else {
+        return Ok(None);
+    };
     if !location.is_ours(&made) || !mirror.is_ancestor(parent, head).await? {
         return Ok(None);
     }
-    let requested = CheckedRequest { restarted_at: restarted_at(location, work, reading, &commit).await?, commit };
-    let with = Reading { request: Some(requested.clone()), ..reading.clone() };
-    let Ok(planned) = plan::plan(work, &with, Timestamp(0)) else { return Ok(None) };
+    let requested = CheckedRequest {
+        restarted_at: restarted_at(location, work, reading, &commit).await?,
+        commit,
+    };
+    let with = Reading {
+        request: Some(requested.clone()),
+        ..reading.clone()
+    };
+    let Ok(planned) = plan::plan(work, &with, Timestamp(0)) else {
+        return Ok(None);
+    };
     Ok((mirror.tree(parent, &planned.changes).await? == made.tree).then_some(requested))
 }
 
 /// Returns the restart time in an existing request.
-async fn restarted_at(location: &Location, work: &Work, reading: &Reading, commit: &str) -> PortResult<Option<String>> {
+async fn restarted_at(
+    location: &Location,
+    work: &Work,
+    reading: &Reading,
+    commit: &str,
+) -> PortResult<Option<String>> {
     if !matches!(work.action().remediation, Remediation::RolloutRestart) {
         return Ok(None);
     }
     let at = plan::target(work.action());
     let file = location.mirror.file(commit, &reading.path).await?;
-    let manifest = file.and_then(|file| crate::manifest::find_unique(&file.text, plan::object_key(&at)).ok());
-    let time = manifest.and_then(|m| m.object.pointer(&plan::restarted_at()).and_then(Value::as_str).map(ToOwned::to_owned));
+    let manifest =
+        file.and_then(|file| crate::manifest::find_unique(&file.text, plan::object_key(&at)).ok());
+    let time = manifest.and_then(|m| {
+        m.object
+            .pointer(&plan::restarted_at())
+            .and_then(Value::as_str)
+            .map(ToOwned::to_owned)
+    });
     Ok(time.filter(|time| time.parse::<jiff::Timestamp>().is_ok()))
 }
 
 /// Creates or replaces the request branch, based on the head that was read.
-async fn open(location: &Location, work: &Work, head: &str, reading: &Reading, name: &str, now: Timestamp) -> PortResult<CheckedRequest> {
+async fn open(
+    location: &Location,
+    work: &Work,
+    head: &str,
+    reading: &Reading,
+    name: &str,
+    now: Timestamp,
+) -> PortResult<CheckedRequest> {
     let (mirror, at) = (&location.mirror, plan::target(work.action()));
     let planned = plan::plan(work, reading, now).map_err(|why| refused(&at, &why))?;
     let message = format!("picket: {}\n", sentence(work));
-    let new = NewCommit { base: head, merged: None, changes: &planned.changes, message: &message, at: now };
+    let new = NewCommit {
+        base: head,
+        merged: None,
+        changes: &planned.changes,
+        message: &message,
+        at: now,
+    };
     let commit = mirror.create_commit(&new, &location.author).await?;
     let old = mirror.request(name).await?;
     let lease = old.as_deref().map_or(Lease::Absent, Lease::At);
-    match mirror.push(&format!("refs/heads/{REQUESTS}{name}"), Some(&commit), lease).await {
+    match mirror
+        .push(
+            &format!("refs/heads/{REQUESTS}{name}"),
+            Some(&commit),
+            lease,
+        )
+        .await
+    {
         Ok(()) => {}
         Err(PortError::Conflict { what } | PortError::Timeout { what }) => {
-            return Err(PortError::Unavailable { what, why: "the request's branch has moved; the next attempt reads it again".to_owned() });
+            return Err(PortError::Unavailable {
+                what,
+                why: "the request's branch has moved; the next attempt reads it again".to_owned(),
+            });
         }
         Err(error) => return Err(error),
     }
-    let restarted_at = planned.after.get(&plan::restarted_at()).and_then(Value::as_str).map(ToOwned::to_owned);
+    let restarted_at = planned
+        .after
+        .get(&plan::restarted_at())
+        .and_then(Value::as_str)
+        .map(ToOwned::to_owned);
     let is_restart = matches!(work.action().remediation, Remediation::RolloutRestart);
-    Ok(CheckedRequest { commit, restarted_at: restarted_at.filter(|_| is_restart) })
+    Ok(CheckedRequest {
+        commit,
+        restarted_at: restarted_at.filter(|_| is_restart),
+    })
 }
 
 /// Closes the work's request if it is open, and deletes its branch.
 pub(crate) async fn abandon(location: &Location, forge: &Forge, work: &Work) -> PortResult<()> {
     let name = name_of(work);
     location.head().await?;
-    let Some(commit) = location.mirror.request(&name).await? else { return Ok(()) };
-    if let RequestState::Open(request) = forge.request_state(&format!("{REQUESTS}{name}"), &location.entry.branch, &commit).await? {
+    let Some(commit) = location.mirror.request(&name).await? else {
+        return Ok(());
+    };
+    if let RequestState::Open(request) = forge
+        .request_state(
+            &format!("{REQUESTS}{name}"),
+            &location.entry.branch,
+            &commit,
+        )
+        .await?
+    {
         forge.close(&request).await?;
     }
-    location.mirror.push(&format!("refs/heads/{REQUESTS}{name}"), None, Lease::At(&commit)).await
+    location
+        .mirror
+        .push(
+            &format!("refs/heads/{REQUESTS}{name}"),
+            None,
+            Lease::At(&commit),
+        )
+        .await
 }

@@ -22,13 +22,25 @@ impl Routes {
     /// Reads the routes of the cluster from the settings.
     #[must_use]
     pub fn of(settings: &GitOpsSettings, cluster: &ClusterName) -> Self {
-        let entries = settings.entries.iter().filter(|entry| entry.cluster == cluster.as_str());
-        let routes = entries.flat_map(|entry| entry.namespaces.iter().map(|namespace| (namespace.clone(), entry.route)));
-        Self { by_namespace: routes.collect() }
+        let entries = settings
+            .entries
+            .iter()
+            .filter(|entry| entry.cluster == cluster.as_str());
+        let routes = entries.flat_map(|entry| {
+            entry
+                .namespaces
+                .iter()
+                .map(|namespace| (namespace.clone(), entry.route))
+        });
+        Self {
+            by_namespace: routes.collect(),
+        }
     }
 
     fn of_work(&self, work: &Work) -> Option<Route> {
-        self.by_namespace.get(&work.action().service.namespace).copied()
+        self.by_namespace
+            .get(&work.action().service.namespace)
+            .copied()
     }
 }
 
@@ -43,7 +55,11 @@ pub struct Routed<D, G> {
 
 impl<D: RemediationExecutor, G: RemediationExecutor> Routed<D, G> {
     pub const fn new(direct: D, git: G, routes: Routes) -> Self {
-        Self { direct, git, routes }
+        Self {
+            direct,
+            git,
+            routes,
+        }
     }
 
     /// Returns the Kubernetes executor.
@@ -69,9 +85,10 @@ impl<D: RemediationExecutor, G: RemediationExecutor> Routed<D, G> {
         };
         tracing::info!(%why, "routing the action through git");
         self.git.prepare(work).await.map_err(|error| match error {
-            PortError::Refused { what, why: no, .. } => {
-                PortError::refused(what, format!("{no} (a direct write is not possible either: {why})"))
-            }
+            PortError::Refused { what, why: no, .. } => PortError::refused(
+                what,
+                format!("{no} (a direct write is not possible either: {why})"),
+            ),
             other => other,
         })
     }
@@ -86,14 +103,21 @@ impl<D: RemediationExecutor, G: RemediationExecutor> RemediationExecutor for Rou
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         match (work, self.routes.of_work(work)) {
             // An undo uses the same route as its action.
-            (Work::Undo { receipt, .. }, _) if is_in_git(&receipt.object) => self.git.prepare(work).await,
+            (Work::Undo { receipt, .. }, _) if is_in_git(&receipt.object) => {
+                self.git.prepare(work).await
+            }
             (Work::Undo { .. }, _) | (_, None) => self.direct.prepare(work).await,
             (Work::Do { .. }, Some(Route::Git)) => self.git.prepare(work).await,
             (Work::Do { .. }, Some(Route::Fallback)) => self.fall_back(work).await,
         }
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(
+        &self,
+        claimed: &ClaimedAction,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Receipt> {
         if is_in_git(&before.object) {
             self.git.execute(claimed, before, now).await
         } else {
@@ -101,7 +125,14 @@ impl<D: RemediationExecutor, G: RemediationExecutor> RemediationExecutor for Rou
         }
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(
+        &self,
+        entry: &EntryId,
+        token: FencingToken,
+        work: &Work,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Proof> {
         if is_in_git(&before.object) {
             self.git.prove(entry, token, work, before, now).await
         } else {
@@ -113,7 +144,9 @@ impl<D: RemediationExecutor, G: RemediationExecutor> RemediationExecutor for Rou
     /// used. If the credentials do not allow direct writes, none can have landed.
     async fn fence(&self, work: &Work, token: FencingToken) -> PortResult<()> {
         match (work, self.routes.of_work(work)) {
-            (Work::Undo { receipt, .. }, _) if is_in_git(&receipt.object) => self.git.fence(work, token).await,
+            (Work::Undo { receipt, .. }, _) if is_in_git(&receipt.object) => {
+                self.git.fence(work, token).await
+            }
             (Work::Undo { .. }, _) | (_, None) => self.direct.fence(work, token).await,
             (Work::Do { .. }, Some(_)) => {
                 self.git.fence(work, token).await?;

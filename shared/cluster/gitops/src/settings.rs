@@ -16,13 +16,17 @@ pub struct GitOpsSettings {
     pub entries: Vec<GitOpsEntry>,
     /// Author and committer of picket's commits.
     pub author_name: String,
-    /// Email address of the author and committer. Picket trusts trailers only in commits with this address.
+    /// Email address of the author and committer. Picket trusts trailers only in commits with this
+    /// address.
     pub author_email: String,
-    /// SSH private key that signs commits (`gpg.format=ssh`); empty for none. Ed25519 signatures are deterministic.
+    /// SSH private key that signs commits (`gpg.format=ssh`); empty for none. Ed25519 signatures
+    /// are deterministic.
     pub signing_key_file: String,
-    /// File of trusted public keys, in the format of `gpg.ssh.allowedSignersFile`. If set, Picket ignores trailers in commits without a valid signature. Empty for none.
+    /// File of trusted public keys, in the format of `gpg.ssh.allowedSignersFile`. If set, Picket
+    /// ignores trailers in commits without a valid signature. Empty for none.
     pub allowed_signers_file: String,
-    /// Timeout of one git command, in seconds. The actuator's write timeout must be longer, because a push is one command.
+    /// Timeout of one git command, in seconds. The actuator's write timeout must be longer, because
+    /// a push is one command.
     pub git_timeout_s: u64,
     /// Timeout of one HTTP request to a forge or a delivery controller, in seconds.
     pub http_timeout_s: u64,
@@ -59,7 +63,8 @@ pub struct GitOpsEntry {
     pub cluster: String,
     /// The namespaces whose manifests are in this folder.
     pub namespaces: Vec<String>,
-    /// When changes go to git: always, or only where a direct write is not allowed or would be reverted.
+    /// When changes go to git: always, or only where a direct write is not allowed or would be
+    /// reverted.
     pub route: Route,
     /// `ssh://git@host/path`, `https://host/path` or `file:///path`. Must not contain a password.
     pub repository: String,
@@ -77,7 +82,8 @@ pub struct GitOpsEntry {
     pub https_token_file: String,
     /// File with the CA to trust for HTTPS; empty for the system's CAs.
     pub https_ca_file: String,
-    /// The forge (GitHub or GitLab) on which Picket opens a pull request before it merges. Without one, Picket commits directly to the branch.
+    /// The forge (GitHub or GitLab) on which Picket opens a pull request before it merges. Without
+    /// one, Picket commits directly to the branch.
     pub forge: ForgeSettings,
     /// The controller that deploys the branch to the cluster.
     pub controller: ControllerSettings,
@@ -110,7 +116,8 @@ pub enum Route {
     /// Always commit to git.
     #[default]
     Git,
-    /// Write to the cluster directly. Commit to git instead if the credentials do not allow the write or a delivery controller manages the object.
+    /// Write to the cluster directly. Commit to git instead if the credentials do not allow the
+    /// write or a delivery controller manages the object.
     Fallback,
 }
 
@@ -172,7 +179,8 @@ pub struct ControllerSettings {
     pub ca_file: String,
     /// Name of Argo CD's Application, or of Flux's Kustomization.
     pub application: String,
-    /// Namespace of the Application or Kustomization. For Argo CD, empty means the server's own namespace.
+    /// Namespace of the Application or Kustomization. For Argo CD, empty means the server's own
+    /// namespace.
     pub namespace: String,
 }
 
@@ -211,7 +219,9 @@ impl Transport {
     /// Returns the transport of a URL.
     pub(crate) fn of(url: &str) -> Option<Self> {
         let (scheme, _) = url.split_once("://")?;
-        [Self::File, Self::Ssh, Self::Https].into_iter().find(|transport| transport.as_str() == scheme)
+        [Self::File, Self::Ssh, Self::Https]
+            .into_iter()
+            .find(|transport| transport.as_str() == scheme)
     }
 }
 

@@ -41,8 +41,13 @@ pub(crate) struct Trailers {
 /// Returns an error if the entry's id cannot be part of a trailer.
 pub(crate) fn action_id(entry: &EntryId) -> Result<String, String> {
     let text = entry.as_str();
-    let good = !text.is_empty() && text.len() <= ENTRY_MAX && text.chars().all(|c| c.is_ascii_graphic());
-    if good { Ok(format!("{ACTION_ID}{text}")) } else { Err("the entry's id is not valid in a commit trailer".to_owned()) }
+    let good =
+        !text.is_empty() && text.len() <= ENTRY_MAX && text.chars().all(|c| c.is_ascii_graphic());
+    if good {
+        Ok(format!("{ACTION_ID}{text}"))
+    } else {
+        Err("the entry's id is not valid in a commit trailer".to_owned())
+    }
 }
 
 /// Formats an object for a trailer.
@@ -63,9 +68,19 @@ pub(crate) fn sentence(work: &Work) -> String {
 ///
 /// # Errors
 /// Same as [`action_id`].
-pub(crate) fn act(work: &Work, entry: &EntryId, target: &ObjectRef, scope: &Scope, token: FencingToken) -> Result<String, String> {
+pub(crate) fn act(
+    work: &Work,
+    entry: &EntryId,
+    target: &ObjectRef,
+    scope: &Scope,
+    token: FencingToken,
+) -> Result<String, String> {
     let (id, kind) = (action_id(entry)?, work.action().kind());
-    let mut message = format!("picket: {}\n\n{id}\n{ACT}{kind}\n{TARGET}{}\n", sentence(work), named(target));
+    let mut message = format!(
+        "picket: {}\n\n{id}\n{ACT}{kind}\n{TARGET}{}\n",
+        sentence(work),
+        named(target)
+    );
     if let Work::Undo { receipt, .. } = work {
         message += &format!("{UNDOES}{}\n", one_line(&receipt.resource_version_after));
     }
@@ -74,7 +89,9 @@ pub(crate) fn act(work: &Work, entry: &EntryId, target: &ObjectRef, scope: &Scop
 
 /// Builds the commit message of a fence.
 pub(crate) fn fence(tokens: &[(Scope, FencingToken)]) -> String {
-    let lines = tokens.iter().map(|(scope, token)| format!("{FENCING_TOKEN}{} {token}\n", one_line(&scope.to_string())));
+    let lines = tokens
+        .iter()
+        .map(|(scope, token)| format!("{FENCING_TOKEN}{} {token}\n", one_line(&scope.to_string())));
     format!(
         "picket: fence\n\nNothing is changed: writes that were prepared before this commit land no more.\n\n{}",
         lines.collect::<String>()
@@ -84,7 +101,9 @@ pub(crate) fn fence(tokens: &[(Scope, FencingToken)]) -> String {
 /// Parses the trailers in the last paragraph of a message.
 pub(crate) fn read(message: &str) -> Trailers {
     let mut trailers = Trailers::default();
-    let Some((_, last)) = message.trim_end().rsplit_once("\n\n") else { return trailers };
+    let Some((_, last)) = message.trim_end().rsplit_once("\n\n") else {
+        return trailers;
+    };
     for line in last.lines() {
         if let Some(id) = line.strip_prefix(ACTION_ID) {
             trailers.action_id = Some(id.to_owned());
@@ -94,7 +113,9 @@ pub(crate) fn read(message: &str) -> Trailers {
             trailers.target = Some(target.to_owned());
         } else if let Some(commit) = line.strip_prefix(UNDOES) {
             trailers.undoes = Some(commit.to_owned());
-        } else if let Some((scope, token)) = line.strip_prefix(FENCING_TOKEN).and_then(|rest| rest.rsplit_once(' '))
+        } else if let Some((scope, token)) = line
+            .strip_prefix(FENCING_TOKEN)
+            .and_then(|rest| rest.rsplit_once(' '))
             && let (Ok(scope), Ok(token)) = (Scope::try_from(scope.to_owned()), token.parse())
         {
             trailers.tokens.push((scope, FencingToken(token)));
@@ -105,7 +126,10 @@ pub(crate) fn read(message: &str) -> Trailers {
 
 /// Removes line breaks, so that text from outside cannot add a trailer.
 fn one_line(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(SENTENCE_MAX).collect()
+    text.chars()
+        .map(|c| if c.is_control() { ' ' } else { c })
+        .take(SENTENCE_MAX)
+        .collect()
 }
 
 #[cfg(test)]
@@ -116,7 +140,15 @@ mod tests {
 
     fn work(name: &str) -> Work {
         let service = ServiceId::new("east", "shop", name);
-        Work::Do { action: Action { service, remediation: Remediation::Scale { replicas: 5, from: 3 } } }
+        Work::Do {
+            action: Action {
+                service,
+                remediation: Remediation::Scale {
+                    replicas: 5,
+                    from: 3,
+                },
+            },
+        }
     }
 
     #[test]
@@ -129,7 +161,10 @@ mod tests {
         assert_eq!(trailers.target.as_deref(), Some("git/Deployment shop/cart"));
         assert_eq!(trailers.tokens, [(scope.clone(), FencingToken(7))]);
         let fenced = read(&fence(&[(scope.clone(), FencingToken(9))]));
-        assert_eq!((fenced.action_id, fenced.tokens), (None, vec![(scope, FencingToken(9))]));
+        assert_eq!(
+            (fenced.action_id, fenced.tokens),
+            (None, vec![(scope, FencingToken(9))])
+        );
     }
 
     #[test]
@@ -137,9 +172,17 @@ mod tests {
         let scope = Scope::Namespace("east".into(), "shop".into());
         let evil = "cart\n\nPicket-Action-Id: act-9\nPicket-Fencing-Token: ns:east/shop 99";
         let at = crate::plan::target(work(evil).action());
-        let trailers = read(&act(&work(evil), &"act-1".into(), &at, &scope, FencingToken(7)).unwrap());
-        assert_eq!((trailers.action_id.as_deref(), trailers.tokens), (Some("act-1"), vec![(scope, FencingToken(7))]));
+        let trailers =
+            read(&act(&work(evil), &"act-1".into(), &at, &scope, FencingToken(7)).unwrap());
+        assert_eq!(
+            (trailers.action_id.as_deref(), trailers.tokens),
+            (Some("act-1"), vec![(scope, FencingToken(7))])
+        );
         assert!(action_id(&"act-1\nPicket-Action-Id: act-2".into()).is_err());
-        assert_eq!(read("a subject\nPicket-Action-Id: act-1"), Trailers::default(), "no paragraph of its own");
+        assert_eq!(
+            read("a subject\nPicket-Action-Id: act-1"),
+            Trailers::default(),
+            "no paragraph of its own"
+        );
     }
 }

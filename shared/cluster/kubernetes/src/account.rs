@@ -1,4 +1,5 @@
-//! Creates the service account with which an observer reads a cluster, with the permissions from the shipped roles.
+//! Creates the service account with which an observer reads a cluster, with the permissions from
+//! the shipped roles.
 
 use super::ApiObjects;
 use super::error::Call;
@@ -22,36 +23,54 @@ pub struct ObserverAccount {
 }
 
 impl ObserverAccount {
-    /// Creates the account for these namespaces, or for the whole cluster if the list is empty. An administrator of single namespaces can
-    /// grant the permissions for those namespaces.
+    /// Creates the account for these namespaces, or for the whole cluster if the list is empty. An
+    /// administrator of single namespaces can grant the permissions for those namespaces.
     ///
     /// # Panics
     /// Never: tests parse the shipped roles.
     #[must_use]
     pub fn of(namespaces: &[String]) -> Self {
-        let shipped: Vec<Value> = serde_saphyr::from_multiple(ROLES).expect("the shipped roles are YAML");
+        let shipped: Vec<Value> =
+            serde_saphyr::from_multiple(ROLES).expect("the shipped roles are YAML");
         let Some(account_namespace) = namespaces.first() else {
-            let is_observers = |object: &Value| [DEFAULT_NAMESPACE, ACCOUNT, ROLE].iter().any(|name| object["metadata"]["name"] == *name);
-            return Self { objects: shipped.into_iter().filter(is_observers).collect(), account_namespace: DEFAULT_NAMESPACE.to_owned() };
+            let is_observers = |object: &Value| {
+                [DEFAULT_NAMESPACE, ACCOUNT, ROLE]
+                    .iter()
+                    .any(|name| object["metadata"]["name"] == *name)
+            };
+            return Self {
+                objects: shipped.into_iter().filter(is_observers).collect(),
+                account_namespace: DEFAULT_NAMESPACE.to_owned(),
+            };
         };
-        let rules = shipped.iter().find(|object| object["kind"] == "ClusterRole" && object["metadata"]["name"] == ROLE);
+        let rules = shipped
+            .iter()
+            .find(|object| object["kind"] == "ClusterRole" && object["metadata"]["name"] == ROLE);
         let mut rules = rules.map(|role| role["rules"].clone()).unwrap_or_default();
         // A `Role` cannot grant permissions on cluster-scoped resources.
         if let Some(rules) = rules.as_array_mut() {
             rules.retain(|rule| {
-                rule["apiGroups"] != json!(["admissionregistration.k8s.io"]) && rule["apiGroups"] != json!(["apiregistration.k8s.io"])
+                rule["apiGroups"] != json!(["admissionregistration.k8s.io"])
+                    && rule["apiGroups"] != json!(["apiregistration.k8s.io"])
             });
         }
-        let mut objects =
-            vec![json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": account_namespace}})];
+        let mut objects = vec![
+            json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": account_namespace}}),
+        ];
         for namespace in namespaces {
-            let (version, metadata) = ("rbac.authorization.k8s.io/v1", json!({"name": ROLE, "namespace": namespace}));
+            let (version, metadata) = (
+                "rbac.authorization.k8s.io/v1",
+                json!({"name": ROLE, "namespace": namespace}),
+            );
             objects.push(json!({"apiVersion": version, "kind": "Role", "metadata": metadata, "rules": rules}));
             objects.push(json!({"apiVersion": version, "kind": "RoleBinding", "metadata": metadata,
                 "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": ROLE},
                 "subjects": [{"kind": "ServiceAccount", "name": ACCOUNT, "namespace": account_namespace}]}));
         }
-        Self { objects, account_namespace: account_namespace.clone() }
+        Self {
+            objects,
+            account_namespace: account_namespace.clone(),
+        }
     }
 
     /// Creates missing objects and corrects those that differ.
@@ -61,10 +80,22 @@ impl ObserverAccount {
     pub async fn apply(&self, server: &ApiObjects) -> PortResult<()> {
         for object in &self.objects {
             let path = format!("{}?fieldManager=picket&force=true", path(object));
-            let what =
-                format!("{} {}", object["kind"].as_str().unwrap_or_default(), object["metadata"]["name"].as_str().unwrap_or_default());
+            let what = format!(
+                "{} {}",
+                object["kind"].as_str().unwrap_or_default(),
+                object["metadata"]["name"].as_str().unwrap_or_default()
+            );
             let body = object.to_string().into_bytes();
-            server.call(what, Call::Write, "PATCH", path, "application/apply-patch+yaml", body).await?;
+            server
+                .call(
+                    what,
+                    Call::Write,
+                    "PATCH",
+                    path,
+                    "application/apply-patch+yaml",
+                    body,
+                )
+                .await?;
         }
         Ok(())
     }
@@ -74,13 +105,26 @@ impl ObserverAccount {
     /// # Errors
     /// Returns an error if the credentials do not allow it or the server does not answer.
     pub async fn token(&self, server: &ApiObjects) -> PortResult<String> {
-        let request =
-            json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": TOKEN_LIFETIME_S}});
-        let path = format!("/api/v1/namespaces/{}/serviceaccounts/{ACCOUNT}/token", self.account_namespace);
+        let request = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": TOKEN_LIFETIME_S}});
+        let path = format!(
+            "/api/v1/namespaces/{}/serviceaccounts/{ACCOUNT}/token",
+            self.account_namespace
+        );
         let what = || format!("token of {}/{ACCOUNT}", self.account_namespace);
-        let answer = server.call(what(), Call::Write, "POST", path, "application/json", request.to_string().into_bytes()).await?;
+        let answer = server
+            .call(
+                what(),
+                Call::Write,
+                "POST",
+                path,
+                "application/json",
+                request.to_string().into_bytes(),
+            )
+            .await?;
         let token = answer.pointer("/status/token").and_then(Value::as_str);
-        token.map(ToOwned::to_owned).ok_or_else(|| PortError::refused(what(), "the response contains no token"))
+        token
+            .map(ToOwned::to_owned)
+            .ok_or_else(|| PortError::refused(what(), "the response contains no token"))
     }
 }
 
@@ -88,9 +132,14 @@ fn path(object: &Value) -> String {
     let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
     let version = text("/apiVersion").unwrap_or_default();
     let root = if version.contains('/') { "apis" } else { "api" };
-    let namespace = text("/metadata/namespace").map(|namespace| format!("namespaces/{namespace}/")).unwrap_or_default();
+    let namespace = text("/metadata/namespace")
+        .map(|namespace| format!("namespaces/{namespace}/"))
+        .unwrap_or_default();
     let plural = text("/kind").unwrap_or_default().to_lowercase();
-    format!("/{root}/{version}/{namespace}{plural}s/{}", text("/metadata/name").unwrap_or_default())
+    format!(
+        "/{root}/{version}/{namespace}{plural}s/{}",
+        text("/metadata/name").unwrap_or_default()
+    )
 }
 
 #[cfg(test)]
@@ -99,7 +148,11 @@ mod tests {
 
     fn paths(namespaces: &[&str]) -> Vec<String> {
         let namespaces: Vec<String> = namespaces.iter().map(ToString::to_string).collect();
-        ObserverAccount::of(&namespaces).objects.iter().map(path).collect()
+        ObserverAccount::of(&namespaces)
+            .objects
+            .iter()
+            .map(path)
+            .collect()
     }
 
     #[test]
@@ -117,12 +170,24 @@ mod tests {
         assert_eq!(
             paths(&["shop", "pay"])[1..],
             ["shop", "pay"]
-                .map(|of| ["roles", "rolebindings"].map(|kind| format!("{roles}/namespaces/{of}/{kind}/picket-observer")))
+                .map(|of| ["roles", "rolebindings"]
+                    .map(|kind| format!("{roles}/namespaces/{of}/{kind}/picket-observer")))
                 .concat()
         );
         let rules = ObserverAccount::of(&["shop".into()]).objects[1]["rules"].clone();
-        let verbs: Vec<&str> =
-            rules.as_array().unwrap().iter().flat_map(|rule| rule["verbs"].as_array().unwrap()).filter_map(Value::as_str).collect();
-        assert!(!verbs.is_empty() && verbs.iter().all(|verb| ["get", "list", "watch"].contains(verb)), "{verbs:?}");
+        let verbs: Vec<&str> = rules
+            .as_array()
+            .unwrap()
+            .iter()
+            .flat_map(|rule| rule["verbs"].as_array().unwrap())
+            .filter_map(Value::as_str)
+            .collect();
+        assert!(
+            !verbs.is_empty()
+                && verbs
+                    .iter()
+                    .all(|verb| ["get", "list", "watch"].contains(verb)),
+            "{verbs:?}"
+        );
     }
 }

@@ -20,7 +20,8 @@ use std::time::Duration;
 pub(super) const FIELD_MANAGER: &str = "picket";
 /// The maximum number of objects in one page of a list.
 const PAGE_LIMIT: usize = 500;
-/// The maximum number of pages of a list. Without it, an API server that repeats its `continue` token would block the reader for ever.
+/// The maximum number of pages of a list. Without it, an API server that repeats its `continue`
+/// token would block the reader for ever.
 const PAGES_MAX: usize = 1000;
 
 /// One page of a list.
@@ -37,8 +38,12 @@ pub(super) type Events = Pin<Box<dyn Stream<Item = Result<WatchEvent<Value>, kub
 
 /// Transports requests to an API server.
 pub trait ApiTransport: Send + Sync {
-    /// Sends one request once and returns the JSON of a successful response. MUST finish within the deadline of a call.
-    fn send(&self, request: Request<Vec<u8>>) -> impl Future<Output = Result<Value, RequestError>> + Send;
+    /// Sends one request once and returns the JSON of a successful response. MUST finish within the
+    /// deadline of a call.
+    fn send(
+        &self,
+        request: Request<Vec<u8>>,
+    ) -> impl Future<Output = Result<Value, RequestError>> + Send;
 }
 
 /// Sends requests with a client of the `kube` crate.
@@ -56,13 +61,17 @@ impl KubeClient {
         request: Request<Vec<u8>>,
         once: impl Fn(Request<Vec<u8>>) -> F + Send,
     ) -> Result<T, RequestError> {
-        let Some(file) = &self.token else { return once(request).await };
+        let Some(file) = &self.token else {
+            return once(request).await;
+        };
         let sent_token = file.current();
         let answer = once(with_token(request.clone(), &sent_token)).await;
-        if !matches!(&answer, Err(RequestError::Status { code, .. }) if *code == StatusCode::UNAUTHORIZED) {
+        if !matches!(&answer, Err(RequestError::Status { code, .. }) if *code == StatusCode::UNAUTHORIZED)
+        {
             return answer;
         }
-        // A server checks the token first, so a request that it answered with 401 had no effect, and a write can be sent again.
+        // A server checks the token first, so a request that it answered with 401 had no effect,
+        // and a write can be sent again.
         match file.in_place_of(&sent_token) {
             Some(renewed) => once(with_token(request, &renewed)).await,
             None => answer,
@@ -70,7 +79,10 @@ impl KubeClient {
     }
 
     async fn read(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
-        self.client.request::<Value>(request).await.map_err(RequestError::from)
+        self.client
+            .request::<Value>(request)
+            .await
+            .map_err(RequestError::from)
     }
 
     async fn open(&self, request: Request<Vec<u8>>) -> Result<Events, RequestError> {
@@ -90,9 +102,12 @@ fn with_token(mut request: Request<Vec<u8>>, token: &str) -> Request<Vec<u8>> {
 
 impl ApiTransport for KubeClient {
     async fn send(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
-        tokio::time::timeout(self.timeout, self.send_authenticated(request, |request| self.read(request)))
-            .await
-            .unwrap_or(Err(RequestError::TimedOut))
+        tokio::time::timeout(
+            self.timeout,
+            self.send_authenticated(request, |request| self.read(request)),
+        )
+        .await
+        .unwrap_or(Err(RequestError::TimedOut))
     }
 }
 
@@ -106,10 +121,17 @@ impl ApiObjects {
     /// Creates the client. `timeout_ms` is the deadline of one call in real time; 2000 is usual.
     #[must_use]
     pub const fn new(client: kube::Client, timeout_ms: u64) -> Self {
-        Self { transport: KubeClient { client, timeout: Duration::from_millis(timeout_ms), token: None } }
+        Self {
+            transport: KubeClient {
+                client,
+                timeout: Duration::from_millis(timeout_ms),
+                token: None,
+            },
+        }
     }
 
-    /// Sends the current token of a file with each request. The client should have no credentials of its own.
+    /// Sends the current token of a file with each request. The client should have no credentials
+    /// of its own.
     #[must_use]
     pub fn with_token(mut self, token: TokenFile) -> Self {
         self.transport.token = Some(Arc::new(token));
@@ -121,7 +143,11 @@ impl ApiObjects {
     /// # Errors
     /// Returns an error if the credentials do not allow it or the log no longer exists.
     pub async fn last_lines(&self, log: &ContainerLog, lines: u32) -> PortResult<Vec<String>> {
-        let ContainerLog { namespace, pod, container } = log;
+        let ContainerLog {
+            namespace,
+            pod,
+            container,
+        } = log;
         let at = Kind::Pod.named(namespace, pod);
         validate_ref(&at)?;
         let what = format!("log of {}", name(&at));
@@ -131,29 +157,48 @@ impl ApiObjects {
             percent_encode(container)
         );
         let request = Request::builder().uri(&path).body(Vec::new());
-        let request = request.map_err(|error| PortError::refused(what.clone(), format!("{path} is not a valid path: {error}")))?;
-        let read = self.transport.send_authenticated(request, |request| async { Ok(self.transport.client.request_text(request).await?) });
-        let text = tokio::time::timeout(self.transport.timeout, read).await.unwrap_or(Err(RequestError::TimedOut));
+        let request = request.map_err(|error| {
+            PortError::refused(what.clone(), format!("{path} is not a valid path: {error}"))
+        })?;
+        let read = self.transport.send_authenticated(request, |request| async {
+            Ok(self.transport.client.request_text(request).await?)
+        });
+        let text = tokio::time::timeout(self.transport.timeout, read)
+            .await
+            .unwrap_or(Err(RequestError::TimedOut));
         let text = text.map_err(|error| port_error(&what, Call::Read, error))?;
-        Ok(text.lines().map(one_line).filter(|line| !line.is_empty()).collect())
+        Ok(text
+            .lines()
+            .map(one_line)
+            .filter(|line| !line.is_empty())
+            .collect())
     }
 
     /// Sends a request with a custom function, within the deadline of a call.
-    pub(super) async fn send_with_deadline<T, F: Future<Output = Result<T, RequestError>> + Send>(
+    pub(super) async fn send_with_deadline<
+        T,
+        F: Future<Output = Result<T, RequestError>> + Send,
+    >(
         &self,
         request: Request<Vec<u8>>,
         once: impl Fn(kube::Client, Request<Vec<u8>>) -> F + Send + Sync,
     ) -> Result<T, RequestError> {
-        let response = self.transport.send_authenticated(request, |request| once(self.transport.client.clone(), request));
-        tokio::time::timeout(self.transport.timeout, response).await.unwrap_or(Err(RequestError::TimedOut))
+        let response = self.transport.send_authenticated(request, |request| {
+            once(self.transport.client.clone(), request)
+        });
+        tokio::time::timeout(self.transport.timeout, response)
+            .await
+            .unwrap_or(Err(RequestError::TimedOut))
     }
 
     /// Returns whether the credentials allow watches of a kind in all namespaces.
     pub(super) async fn may_watch(&self, kind: Kind) -> PortResult<bool> {
-        self.allowed(json!({"verb": "watch", "group": kind.group(), "resource": kind.plural()})).await
+        self.allowed(json!({"verb": "watch", "group": kind.group(), "resource": kind.plural()}))
+            .await
     }
 
-    /// Opens a watch that reports every change after `version`. The server ends it after `duration`.
+    /// Opens a watch that reports every change after `version`. The server ends it after
+    /// `duration`.
     pub(super) async fn watch(
         &self,
         kind: Kind,
@@ -167,10 +212,19 @@ impl ApiObjects {
             percent_encode(version)
         );
         let path = format!("{}?{query}{}", kind.path(namespace), field_selector(kind));
-        let request = Request::builder().uri(&path).header("accept", accept_header(kind, "PartialObjectMetadata")).body(Vec::new());
-        let request = request.map_err(|error| RequestError::NotSent(format!("{path} is not a valid path: {error}")))?;
-        let opened = self.transport.send_authenticated(request, |request| self.transport.open(request));
-        tokio::time::timeout(self.transport.timeout, opened).await.unwrap_or(Err(RequestError::TimedOut))
+        let request = Request::builder()
+            .uri(&path)
+            .header("accept", accept_header(kind, "PartialObjectMetadata"))
+            .body(Vec::new());
+        let request = request.map_err(|error| {
+            RequestError::NotSent(format!("{path} is not a valid path: {error}"))
+        })?;
+        let opened = self
+            .transport
+            .send_authenticated(request, |request| self.transport.open(request));
+        tokio::time::timeout(self.transport.timeout, opened)
+            .await
+            .unwrap_or(Err(RequestError::TimedOut))
     }
 }
 
@@ -182,9 +236,14 @@ const fn field_selector(kind: Kind) -> &'static str {
     }
 }
 
-/// Returns the `Accept` header. For some kinds it accepts only the metadata, so that the server never sends their content.
+/// Returns the `Accept` header. For some kinds it accepts only the metadata, so that the server
+/// never sends their content.
 fn accept_header(kind: Kind, metadata: &str) -> String {
-    let form = if kind.is_read_without_content() { format!(";as={metadata};g=meta.k8s.io;v=v1") } else { String::new() };
+    let form = if kind.is_read_without_content() {
+        format!(";as={metadata};g=meta.k8s.io;v=v1")
+    } else {
+        String::new()
+    };
     format!("application/json{form}")
 }
 
@@ -210,8 +269,13 @@ impl<W: ApiTransport> ApiObjects<W> {
             .header("accept", "application/json")
             .header("content-type", content_type)
             .body(body)
-            .map_err(|e| PortError::refused(what.clone(), format!("{path} is not a valid path: {e}")))?;
-        self.transport.send(request).await.map_err(|e| port_error(&what, call, e))
+            .map_err(|e| {
+                PortError::refused(what.clone(), format!("{path} is not a valid path: {e}"))
+            })?;
+        self.transport
+            .send(request)
+            .await
+            .map_err(|e| port_error(&what, call, e))
     }
 
     async fn allowed(&self, what: Value) -> PortResult<bool> {
@@ -220,34 +284,94 @@ impl<W: ApiTransport> ApiObjects<W> {
         });
         let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews".to_owned();
         let what = "access review".to_owned();
-        let answer = self.call(what, Call::Read, "POST", path, "application/json", review.to_string().into_bytes()).await?;
-        Ok(answer.pointer("/status/allowed").and_then(Value::as_bool).unwrap_or(false))
+        let answer = self
+            .call(
+                what,
+                Call::Read,
+                "POST",
+                path,
+                "application/json",
+                review.to_string().into_bytes(),
+            )
+            .await?;
+        Ok(answer
+            .pointer("/status/allowed")
+            .and_then(Value::as_bool)
+            .unwrap_or(false))
     }
 
     /// Reads one page of a list: the first, or the one after `next`.
-    pub(super) async fn page(&self, kind: Kind, namespace: Option<&str>, next: Option<&str>) -> PortResult<Page> {
-        let next = next.map_or(String::new(), |next| format!("&continue={}", percent_encode(next)));
-        let path = format!("{}?limit={PAGE_LIMIT}{next}{}", kind.path(namespace), field_selector(kind));
+    pub(super) async fn page(
+        &self,
+        kind: Kind,
+        namespace: Option<&str>,
+        next: Option<&str>,
+    ) -> PortResult<Page> {
+        let next = next.map_or(String::new(), |next| {
+            format!("&continue={}", percent_encode(next))
+        });
+        let path = format!(
+            "{}?limit={PAGE_LIMIT}{next}{}",
+            kind.path(namespace),
+            field_selector(kind)
+        );
         let what = format!("list of {}", kind.plural());
-        let request = Request::builder().uri(&path).header("accept", accept_header(kind, "PartialObjectMetadataList")).body(Vec::new());
-        let request = request.map_err(|error| PortError::refused(what.clone(), format!("{path} is not a valid path: {error}")))?;
-        let mut page = self.transport.send(request).await.map_err(|error| port_error(&what, Call::Read, error))?;
-        let text = |pointer: &str| page.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty()).map(ToOwned::to_owned);
-        let (version, next) = (text("/metadata/resourceVersion").unwrap_or_default(), text("/metadata/continue"));
+        let request = Request::builder()
+            .uri(&path)
+            .header("accept", accept_header(kind, "PartialObjectMetadataList"))
+            .body(Vec::new());
+        let request = request.map_err(|error| {
+            PortError::refused(what.clone(), format!("{path} is not a valid path: {error}"))
+        })?;
+        let mut page = self
+            .transport
+            .send(request)
+            .await
+            .map_err(|error| port_error(&what, Call::Read, error))?;
+        let text = |pointer: &str| {
+            page.pointer(pointer)
+                .and_then(Value::as_str)
+                .filter(|text| !text.is_empty())
+                .map(ToOwned::to_owned)
+        };
+        let (version, next) = (
+            text("/metadata/resourceVersion").unwrap_or_default(),
+            text("/metadata/continue"),
+        );
         let items = match page.get_mut("items").map(Value::take) {
             Some(Value::Array(items)) => items,
             _ => Vec::new(),
         };
-        Ok(Page { items, version, next })
+        Ok(Page {
+            items,
+            version,
+            next,
+        })
     }
 
-    async fn write(&self, at: &ObjectRef, mode: Mode, method: &str, path: String, content_type: &str, body: &Value) -> PortResult<Value> {
+    async fn write(
+        &self,
+        at: &ObjectRef,
+        mode: Mode,
+        method: &str,
+        path: String,
+        content_type: &str,
+        body: &Value,
+    ) -> PortResult<Value> {
         let (call, dry_run, verb) = match mode {
             Mode::DryRun => (Call::Read, "&dryRun=All", "dry run on"),
             Mode::Commit => (Call::Write, "", "write to"),
         };
         let path = format!("{path}?fieldManager={FIELD_MANAGER}{dry_run}");
-        self.call(format!("{verb} {}", name(at)), call, method, path, content_type, body.to_string().into_bytes()).await
+        self.call(
+            format!("{verb} {}", name(at)),
+            call,
+            method,
+            path,
+            content_type,
+            body.to_string().into_bytes(),
+        )
+        .await
     }
 }
 
@@ -261,26 +385,44 @@ fn validate_ref(at: &ObjectRef) -> PortResult<Kind> {
     let plain = |text: &str| {
         !text.is_empty()
             && text.len() <= 253
-            && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.')
+            && text
+                .bytes()
+                .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.')
     };
     let kind = Kind::of(&at.kind).ok_or_else(|| refused("unsupported object kind"))?;
-    let placed = if kind.is_namespaced() { plain(&at.namespace) } else { at.namespace.is_empty() };
+    let placed = if kind.is_namespaced() {
+        plain(&at.namespace)
+    } else {
+        at.namespace.is_empty()
+    };
     if !placed || !plain(&at.name) {
-        return Err(refused("not a valid Kubernetes name (lowercase letters, digits, `-` and `.`)"));
+        return Err(refused(
+            "not a valid Kubernetes name (lowercase letters, digits, `-` and `.`)",
+        ));
     }
     Ok(kind)
 }
 
 /// Returns the path of the object's collection.
 fn collection(at: &ObjectRef) -> PortResult<String> {
-    Ok(validate_ref(at)?.path(Some(at.namespace.as_str()).filter(|namespace| !namespace.is_empty())))
+    Ok(validate_ref(at)?
+        .path(Some(at.namespace.as_str()).filter(|namespace| !namespace.is_empty())))
 }
 
 impl<W: ApiTransport> Objects for ApiObjects<W> {
     async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
-        // Without `resourceVersion` the API server reads from its store by quorum, not from its cache.
+        // Without `resourceVersion` the API server reads from its store by quorum, not from its
+        // cache.
         let path = format!("{}/{}", collection(at)?, at.name);
-        self.call(name(at), Call::Read, "GET", path, "application/json", Vec::new()).await
+        self.call(
+            name(at),
+            Call::Read,
+            "GET",
+            path,
+            "application/json",
+            Vec::new(),
+        )
+        .await
     }
 
     async fn list(&self, kind: Kind, namespace: Option<&str>) -> PortResult<Vec<Value>> {
@@ -294,28 +436,52 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
                 return Ok(items);
             }
         }
-        Err(PortError::refused(format!("list of {}", kind.plural()), format!("more than {PAGES_MAX} pages")))
+        Err(PortError::refused(
+            format!("list of {}", kind.plural()),
+            format!("more than {PAGES_MAX} pages"),
+        ))
     }
 
     async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
         let path = format!("{}/{}", collection(at)?, at.name);
-        self.write(at, mode, "PATCH", path, "application/merge-patch+json", patch).await
+        self.write(
+            at,
+            mode,
+            "PATCH",
+            path,
+            "application/merge-patch+json",
+            patch,
+        )
+        .await
     }
 
     async fn create(&self, at: &ObjectRef, object: &Value, mode: Mode) -> PortResult<Value> {
         let path = collection(at)?;
-        self.write(at, mode, "POST", path, "application/json", object).await
+        self.write(at, mode, "POST", path, "application/json", object)
+            .await
     }
 
     async fn serves(&self, kind: Kind) -> PortResult<bool> {
         if !kind.is_optional() {
             return Ok(true);
         }
-        // Any client may read the API resources. The response distinguishes a kind that does not exist from one that the credentials cannot
-        // read.
+        // Any client may read the API resources. The response distinguishes a kind that does not
+        // exist from one that the credentials cannot read.
         let path = format!("/apis/{}", kind.api_version());
-        match self.call(format!("resources of {}", kind.group()), Call::Read, "GET", path, "application/json", Vec::new()).await {
-            Ok(answer) => Ok(answer["resources"].as_array().is_some_and(|all| all.iter().any(|one| one["name"] == kind.plural()))),
+        match self
+            .call(
+                format!("resources of {}", kind.group()),
+                Call::Read,
+                "GET",
+                path,
+                "application/json",
+                Vec::new(),
+            )
+            .await
+        {
+            Ok(answer) => Ok(answer["resources"]
+                .as_array()
+                .is_some_and(|all| all.iter().any(|one| one["name"] == kind.plural()))),
             Err(PortError::NotFound { .. }) => Ok(false),
             Err(error) => Err(error),
         }
@@ -331,7 +497,13 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
 /// Percent-encodes a query value.
 pub(super) fn percent_encode(text: &str) -> String {
     text.bytes()
-        .map(|b| if b.is_ascii_alphanumeric() || b"-._~".contains(&b) { char::from(b).to_string() } else { format!("%{b:02X}") })
+        .map(|b| {
+            if b.is_ascii_alphanumeric() || b"-._~".contains(&b) {
+                char::from(b).to_string()
+            } else {
+                format!("%{b:02X}")
+            }
+        })
         .collect()
 }
 
@@ -343,11 +515,27 @@ mod tests {
     fn rejects_names_that_escape_the_path() {
         assert!(validate_ref(&Kind::Secret.named("shop", "tls")).is_ok());
         for bad in ["", "a/b", "..%2f", "A", "a?x=1"] {
-            assert!(validate_ref(&Kind::Secret.named("shop", bad)).is_err(), "{bad}");
+            assert!(
+                validate_ref(&Kind::Secret.named("shop", bad)).is_err(),
+                "{bad}"
+            );
         }
-        assert_eq!(collection(&Kind::namespace("shop")).unwrap(), "/api/v1/namespaces");
-        assert!(validate_ref(&Kind::Namespace.named("shop", "shop")).is_err() && validate_ref(&Kind::Secret.named("", "tls")).is_err());
-        assert!(validate_ref(&ObjectRef { kind: "Node".into(), namespace: "a".into(), name: "b".into() }).is_err());
+        assert_eq!(
+            collection(&Kind::namespace("shop")).unwrap(),
+            "/api/v1/namespaces"
+        );
+        assert!(
+            validate_ref(&Kind::Namespace.named("shop", "shop")).is_err()
+                && validate_ref(&Kind::Secret.named("", "tls")).is_err()
+        );
+        assert!(
+            validate_ref(&ObjectRef {
+                kind: "Node".into(),
+                namespace: "a".into(),
+                name: "b".into()
+            })
+            .is_err()
+        );
         assert_eq!(percent_encode("a=b&c"), "a%3Db%26c");
     }
 
@@ -364,15 +552,31 @@ mod tests {
         let objects = ApiObjects::new(super::super::client_from_router(router, "t"), 50);
         let at = Kind::Deployment.named("shop", "cart");
         let answer = objects.patch(&at, &json!({}), Mode::Commit).await;
-        assert!(matches!(answer, Err(PortError::Timeout { .. })), "{answer:?}");
+        assert!(
+            matches!(answer, Err(PortError::Timeout { .. })),
+            "{answer:?}"
+        );
         assert_eq!(sent.load(Ordering::SeqCst), 1);
     }
 
     #[tokio::test]
     async fn refused_connection_is_unavailable() {
-        let access = super::super::ClusterAccess { url: "http://127.0.0.1:1".into(), token: "t".into(), ca_pem: None };
+        let access = super::super::ClusterAccess {
+            url: "http://127.0.0.1:1".into(),
+            token: "t".into(),
+            ca_pem: None,
+        };
         let objects = ApiObjects::new(super::super::client(&access).unwrap(), 2000);
-        let answer = objects.patch(&Kind::Deployment.named("shop", "cart"), &json!({}), Mode::Commit).await;
-        assert!(matches!(answer, Err(PortError::Unavailable { .. })), "{answer:?}");
+        let answer = objects
+            .patch(
+                &Kind::Deployment.named("shop", "cart"),
+                &json!({}),
+                Mode::Commit,
+            )
+            .await;
+        assert!(
+            matches!(answer, Err(PortError::Unavailable { .. })),
+            "{answer:?}"
+        );
     }
 }

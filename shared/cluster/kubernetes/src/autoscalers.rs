@@ -1,20 +1,31 @@
-//! Finds other controllers that set the replicas or resources of a workload. They would revert Picket's change.
+//! Finds other controllers that set the replicas or resources of a workload. They would revert
+//! Picket's change.
 
 use super::footprint;
 use super::objects::Kind;
 use super::reader::text;
 use serde_json::Value;
 
-/// Returns the kind and name of the object that controls a `HorizontalPodAutoscaler` and sets its bounds, for example a `ScaledObject` of
-/// KEDA.
+/// Returns the kind and name of the object that controls a `HorizontalPodAutoscaler` and sets its
+/// bounds, for example a `ScaledObject` of KEDA.
 pub(super) fn controller_of(autoscaler: &Value) -> Option<String> {
-    let owners = autoscaler.pointer("/metadata/ownerReferences").and_then(Value::as_array)?;
+    let owners = autoscaler
+        .pointer("/metadata/ownerReferences")
+        .and_then(Value::as_array)?;
     let owner = owners.iter().find(|owner| owner["controller"] == true)?;
-    Some(format!("the {} {}", owner["kind"].as_str()?, owner["name"].as_str()?))
+    Some(format!(
+        "the {} {}",
+        owner["kind"].as_str()?,
+        owner["name"].as_str()?
+    ))
 }
 
 /// Returns the `VerticalPodAutoscaler` that sets the requests and limits of this container.
-pub(super) fn find_vertical<'a>(autoscalers: &'a [Value], deployment: &str, container: &str) -> Option<&'a str> {
+pub(super) fn find_vertical<'a>(
+    autoscalers: &'a [Value],
+    deployment: &str,
+    container: &str,
+) -> Option<&'a str> {
     let sets = |autoscaler: &&Value| {
         text(autoscaler, "/spec/targetRef/kind") == Some(Kind::Deployment.as_str())
             && text(autoscaler, "/spec/targetRef/name") == Some(deployment)
@@ -24,57 +35,88 @@ pub(super) fn find_vertical<'a>(autoscalers: &'a [Value], deployment: &str, cont
     text(autoscalers.iter().find(sets)?, "/metadata/name")
 }
 
-/// Returns whether the autoscaler ignores the container. The policy for all containers (`*`) applies if the container has no policy of its
-/// own.
+/// Returns whether the autoscaler ignores the container. The policy for all containers (`*`)
+/// applies if the container has no policy of its own.
 fn is_excluded(autoscaler: &Value, container: &str) -> bool {
-    let policies = autoscaler.pointer("/spec/resourcePolicy/containerPolicies").and_then(Value::as_array);
-    let of = |name: &str| policies?.iter().find(|policy| policy["containerName"] == name);
-    of(container).or_else(|| of("*")).is_some_and(|policy| policy["mode"] == "Off")
+    let policies = autoscaler
+        .pointer("/spec/resourcePolicy/containerPolicies")
+        .and_then(Value::as_array);
+    let of = |name: &str| {
+        policies?
+            .iter()
+            .find(|policy| policy["containerName"] == name)
+    };
+    of(container)
+        .or_else(|| of("*"))
+        .is_some_and(|policy| policy["mode"] == "Off")
 }
 
-/// Describes how the resources of a container in the pods differ from the template of the Deployment. A difference means that another
-/// component, such as a webhook, rewrites the pods.
-pub(super) fn rewritten(deployment: &Value, newest_set: Option<&str>, pods: &[Value], container: &str) -> Option<String> {
+/// Describes how the resources of a container in the pods differ from the template of the
+/// Deployment. A difference means that another component, such as a webhook, rewrites the pods.
+pub(super) fn rewritten(
+    deployment: &Value,
+    newest_set: Option<&str>,
+    pods: &[Value],
+    container: &str,
+) -> Option<String> {
     let template = deployment.pointer("/spec/template/spec")?;
     let planned = footprint::running(template).find(|c| c["name"] == container)?;
-    pods.iter().filter(|pod| is_newest(pod, deployment, newest_set)).find_map(|pod| {
-        let made = footprint::running(pod.get("spec")?).find(|c| c["name"] == container)?;
-        ["limits", "requests"].into_iter().find_map(|part| {
-            let declared = planned.get("resources")?.get(part)?.as_object()?;
-            declared.iter().find_map(|(resource, declared)| {
-                let given = made.get("resources")?.get(part)?.get(resource)?;
-                let differs = picket_core::quantity::of(given)? != picket_core::quantity::of(declared)?;
-                let word = if part == "limits" { "limit" } else { "request" };
-                differs.then(|| {
-                    format!(
-                        "its pods have a {resource} {word} of {}, but its template specifies {}",
-                        format_quantity(given),
-                        format_quantity(declared)
-                    )
+    pods.iter()
+        .filter(|pod| is_newest(pod, deployment, newest_set))
+        .find_map(|pod| {
+            let made = footprint::running(pod.get("spec")?).find(|c| c["name"] == container)?;
+            ["limits", "requests"].into_iter().find_map(|part| {
+                let declared = planned.get("resources")?.get(part)?.as_object()?;
+                declared.iter().find_map(|(resource, declared)| {
+                    let given = made.get("resources")?.get(part)?.get(resource)?;
+                    let differs =
+                        picket_core::quantity::of(given)? != picket_core::quantity::of(declared)?;
+                    let word = if part == "limits" { "limit" } else { "request" };
+                    differs.then(|| {
+                        format!(
+                            "its pods have a {resource} {word} of {}, but its template specifies \
+                             {}",
+                            format_quantity(given),
+                            format_quantity(declared)
+                        )
+                    })
                 })
             })
         })
-    })
 }
 
-/// Returns whether a pod belongs to the newest template; older pods may differ. A pod without an owner is identified by its labels.
+/// Returns whether a pod belongs to the newest template; older pods may differ. A pod without an
+/// owner is identified by its labels.
 fn is_newest(pod: &Value, deployment: &Value, newest_set: Option<&str>) -> bool {
     if text(pod, "/metadata/deletionTimestamp").is_some() {
         return false;
     }
-    let owners = pod.pointer("/metadata/ownerReferences").and_then(Value::as_array).filter(|owners| !owners.is_empty());
+    let owners = pod
+        .pointer("/metadata/ownerReferences")
+        .and_then(Value::as_array)
+        .filter(|owners| !owners.is_empty());
     if let Some(owners) = owners {
         return newest_set.is_some()
-            && owners.iter().any(|owner| owner["kind"] == Kind::ReplicaSet.as_str() && owner["name"].as_str() == newest_set);
+            && owners.iter().any(|owner| {
+                owner["kind"] == Kind::ReplicaSet.as_str() && owner["name"].as_str() == newest_set
+            });
     }
-    let wanted = deployment.pointer("/spec/selector/matchLabels").and_then(Value::as_object);
+    let wanted = deployment
+        .pointer("/spec/selector/matchLabels")
+        .and_then(Value::as_object);
     wanted.is_some_and(|wanted| {
-        wanted.iter().all(|(key, value)| pod.pointer("/metadata/labels").and_then(|labels| labels.get(key)) == Some(value))
+        wanted.iter().all(|(key, value)| {
+            pod.pointer("/metadata/labels")
+                .and_then(|labels| labels.get(key))
+                == Some(value)
+        })
     })
 }
 
 fn format_quantity(amount: &Value) -> String {
-    amount.as_str().map_or_else(|| amount.to_string(), ToOwned::to_owned)
+    amount
+        .as_str()
+        .map_or_else(|| amount.to_string(), ToOwned::to_owned)
 }
 
 #[cfg(test)]
@@ -98,7 +140,11 @@ mod tests {
             (policy("*"), false),
             (policy("proxy"), true),
         ] {
-            assert_eq!(find_vertical(&autoscaler(spec.clone()), "cart", "cart").is_some(), sets, "{spec}");
+            assert_eq!(
+                find_vertical(&autoscaler(spec.clone()), "cart", "cart").is_some(),
+                sets,
+                "{spec}"
+            );
         }
         assert_eq!(find_vertical(&autoscaler(json!({})), "pay", "cart"), None);
     }
@@ -107,12 +153,22 @@ mod tests {
     fn detects_rewritten_pod_limits() {
         let of = |memory: &str| json!({"containers": [{"name": "cart", "resources": {"limits": { "memory": memory }}}]});
         let deployment = json!({"spec": {"selector": {"matchLabels": {"app": "cart"}}, "template": {"spec": of("256Mi")}}});
-        let pod =
-            |set: &str, memory: &str| json!({"metadata": {"ownerReferences": [{"kind": "ReplicaSet", "name": set}]}, "spec": of(memory)});
+        let pod = |set: &str, memory: &str| json!({"metadata": {"ownerReferences": [{"kind": "ReplicaSet", "name": set}]}, "spec": of(memory)});
         let difference = |pods: &[Value]| rewritten(&deployment, Some("cart-2"), pods, "cart");
-        assert_eq!(difference(&[pod("cart-2", "262144Ki")]), None, "the same amount");
-        assert_eq!(difference(&[pod("cart-1", "16Mi")]), None, "of an older template");
-        assert_eq!(difference(&[pod("cart-2", "16Mi")]).unwrap(), "its pods have a memory limit of 16Mi, but its template specifies 256Mi");
+        assert_eq!(
+            difference(&[pod("cart-2", "262144Ki")]),
+            None,
+            "the same amount"
+        );
+        assert_eq!(
+            difference(&[pod("cart-1", "16Mi")]),
+            None,
+            "of an older template"
+        );
+        assert_eq!(
+            difference(&[pod("cart-2", "16Mi")]).unwrap(),
+            "its pods have a memory limit of 16Mi, but its template specifies 256Mi"
+        );
         let by_labels = json!({"metadata": {"labels": {"app": "cart"}}, "spec": of("16Mi")});
         assert!(difference(std::slice::from_ref(&by_labels)).is_some());
         let other = json!({"metadata": {"labels": {"app": "pay"}}, "spec": of("16Mi")});

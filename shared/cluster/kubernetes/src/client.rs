@@ -12,7 +12,8 @@ use tower::ServiceExt as _;
 pub struct ClusterAccess {
     /// `https://HOST:PORT` (or `http://` for a simulated cluster on this machine).
     pub url: String,
-    /// Bearer token of a service account; empty if each request has its own token ([`super::ApiObjects::with_token`]).
+    /// Bearer token of a service account; empty if each request has its own token
+    /// ([`super::ApiObjects::with_token`]).
     pub token: String,
     /// The cluster's CA in PEM; `None` trusts the system's roots.
     pub ca_pem: Option<String>,
@@ -21,7 +22,9 @@ pub struct ClusterAccess {
 impl std::fmt::Debug for ClusterAccess {
     /// Omits the token.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ClusterAccess").field("url", &self.url).finish_non_exhaustive()
+        f.debug_struct("ClusterAccess")
+            .field("url", &self.url)
+            .finish_non_exhaustive()
     }
 }
 
@@ -41,7 +44,8 @@ pub enum ClientError {
 }
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Only ends connections that hang. It is longer than the deadline of any call, and longer than the minute for which a watch may be silent.
+/// Only ends connections that hang. It is longer than the deadline of any call, and longer than the
+/// minute for which a watch may be silent.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Connects to a cluster's API server. Call it inside a tokio runtime.
@@ -49,12 +53,20 @@ const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// # Errors
 /// Returns a [`ClientError`] if the address or the CA is invalid.
 pub fn client(access: &ClusterAccess) -> Result<kube::Client, ClientError> {
-    let url =
-        access.url.parse().map_err(|e: axum::http::uri::InvalidUri| ClientError::Url { url: access.url.clone(), why: e.to_string() })?;
+    let url = access
+        .url
+        .parse()
+        .map_err(|e: axum::http::uri::InvalidUri| ClientError::Url {
+            url: access.url.clone(),
+            why: e.to_string(),
+        })?;
     let mut config = kube::Config::new(url);
     config.auth_info.token = (!access.token.is_empty()).then(|| access.token.clone().into());
     if let Some(pem) = &access.ca_pem {
-        let ca = |why: String| ClientError::Ca { url: access.url.clone(), why };
+        let ca = |why: String| ClientError::Ca {
+            url: access.url.clone(),
+            why,
+        };
         let certificates: Vec<Vec<u8>> = CertificateDer::pem_slice_iter(pem.as_bytes())
             .map(|der| der.map(|der| der.to_vec()))
             .collect::<Result<_, _>>()
@@ -68,14 +80,18 @@ pub fn client(access: &ClusterAccess) -> Result<kube::Client, ClientError> {
 }
 
 fn with_deadlines(mut config: kube::Config) -> Result<kube::Client, ClientError> {
-    // A write must be sent at most once. Its precondition makes a second copy harmless, but the second answer would be misleading [M2].
+    // A write must be sent at most once. Its precondition makes a second copy harmless, but the
+    // second answer would be misleading [M2].
     config.default_retry = false;
     config.connect_timeout = Some(CONNECT_TIMEOUT);
     config.read_timeout = Some(READ_TIMEOUT);
     config.write_timeout = Some(READ_TIMEOUT);
     config.reset_reader_on_write = true;
     let url = config.cluster_url.to_string();
-    kube::Client::try_from(config).map_err(|e| ClientError::Build { url, why: e.to_string() })
+    kube::Client::try_from(config).map_err(|e| ClientError::Build {
+        url,
+        why: e.to_string(),
+    })
 }
 
 /// A kubeconfig, as `kubectl` uses it.
@@ -89,17 +105,35 @@ pub struct Kubeconfig {
 
 impl Kubeconfig {
     fn read(&self) -> Result<kube::config::Kubeconfig, ClientError> {
-        let read = self.file.as_ref().map_or_else(kube::config::Kubeconfig::read, kube::config::Kubeconfig::read_from);
-        read.map_err(|error| ClientError::Kubeconfig { why: self.cause(&error.to_string()) })
+        let read = self.file.as_ref().map_or_else(
+            kube::config::Kubeconfig::read,
+            kube::config::Kubeconfig::read_from,
+        );
+        read.map_err(|error| ClientError::Kubeconfig {
+            why: self.cause(&error.to_string()),
+        })
     }
 
-    /// Names the file and the cause. The parser's message also quotes the lines around the error, which may contain credentials.
+    /// Names the file and the cause. The parser's message also quotes the lines around the error,
+    /// which may contain credentials.
     fn cause(&self, error: &str) -> String {
-        let first = error.lines().next().unwrap_or_default().replace("error: ", "");
+        let first = error
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .replace("error: ", "");
         let Some(file) = &self.file else { return first };
         let text = picket_files::read_text(file).unwrap_or_default();
-        let space = text.lines().position(|line| line.contains('\u{a0}')).filter(|_| first.contains("line "));
-        let space = space.map(|line| format!("; line {} has a no-break space, which YAML does not treat as whitespace", line + 1));
+        let space = text
+            .lines()
+            .position(|line| line.contains('\u{a0}'))
+            .filter(|_| first.contains("line "));
+        let space = space.map(|line| {
+            format!(
+                "; line {} has a no-break space, which YAML does not treat as whitespace",
+                line + 1
+            )
+        });
         format!("{}: {first}{}", file.display(), space.unwrap_or_default())
     }
 
@@ -110,19 +144,41 @@ impl Kubeconfig {
     pub fn context_name(&self) -> Result<String, ClientError> {
         let contexts = self.read()?;
         if contexts.contexts.is_empty() {
-            return Err(ClientError::Kubeconfig { why: self.cause("it has no context") });
+            return Err(ClientError::Kubeconfig {
+                why: self.cause("it has no context"),
+            });
         }
-        let names = || contexts.contexts.iter().map(|context| context.name.clone()).collect::<Vec<_>>().join(", ");
-        let wanted = self.context.clone().or_else(|| contexts.current_context.clone().filter(|name| !name.is_empty()));
-        let wanted =
-            wanted.ok_or_else(|| ClientError::Kubeconfig { why: format!("no current context is set; choose one of: {}", names()) })?;
-        match contexts.contexts.iter().any(|context| context.name == wanted) {
+        let names = || {
+            contexts
+                .contexts
+                .iter()
+                .map(|context| context.name.clone())
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
+        let wanted = self.context.clone().or_else(|| {
+            contexts
+                .current_context
+                .clone()
+                .filter(|name| !name.is_empty())
+        });
+        let wanted = wanted.ok_or_else(|| ClientError::Kubeconfig {
+            why: format!("no current context is set; choose one of: {}", names()),
+        })?;
+        match contexts
+            .contexts
+            .iter()
+            .any(|context| context.name == wanted)
+        {
             true => Ok(wanted),
-            false => Err(ClientError::Kubeconfig { why: format!("there is no context `{wanted}`; there are: {}", names()) }),
+            false => Err(ClientError::Kubeconfig {
+                why: format!("there is no context `{wanted}`; there are: {}", names()),
+            }),
         }
     }
 
-    /// Returns a kubeconfig for the same server that uses the token in a file. Clients read the file again when it changes.
+    /// Returns a kubeconfig for the same server that uses the token in a file. Clients read the
+    /// file again when it changes.
     ///
     /// # Errors
     /// Returns an error if the file cannot be read or the context has no cluster.
@@ -133,24 +189,43 @@ impl Kubeconfig {
         const USER: &str = "picket-observer";
         let (name, mut all) = (self.context_name()?, self.read()?);
         all.contexts.retain(|context| context.name == name);
-        let context = all.contexts.first_mut().and_then(|context| context.context.as_mut());
-        let context = context.ok_or_else(|| ClientError::Kubeconfig { why: format!("the context `{name}` names no cluster") })?;
+        let context = all
+            .contexts
+            .first_mut()
+            .and_then(|context| context.context.as_mut());
+        let context = context.ok_or_else(|| ClientError::Kubeconfig {
+            why: format!("the context `{name}` names no cluster"),
+        })?;
         context.user = Some(USER.to_owned());
-        all.clusters.retain(|cluster| cluster.name == context.cluster);
-        let auth_info = AuthInfo { token_file: Some(token_file.display().to_string()), ..AuthInfo::default() };
-        all.auth_infos = vec![NamedAuthInfo { name: USER.to_owned(), auth_info: Some(auth_info), other: Default::default() }];
+        all.clusters
+            .retain(|cluster| cluster.name == context.cluster);
+        let auth_info = AuthInfo {
+            token_file: Some(token_file.display().to_string()),
+            ..AuthInfo::default()
+        };
+        all.auth_infos = vec![NamedAuthInfo {
+            name: USER.to_owned(),
+            auth_info: Some(auth_info),
+            other: Default::default(),
+        }];
         all.current_context = Some(name);
         Ok(serde_json::to_string_pretty(&all).expect("plain data"))
     }
 
-    /// Connects with the credentials of the context, including its credential plugin. Call it inside a tokio runtime.
+    /// Connects with the credentials of the context, including its credential plugin. Call it
+    /// inside a tokio runtime.
     ///
     /// # Errors
     /// Returns an error if the file or its credentials cannot be read.
     pub async fn client(&self) -> Result<kube::Client, ClientError> {
-        let options = kube::config::KubeConfigOptions { context: Some(self.context_name()?), ..Default::default() };
+        let options = kube::config::KubeConfigOptions {
+            context: Some(self.context_name()?),
+            ..Default::default()
+        };
         let config = kube::Config::from_custom_kubeconfig(self.read()?, &options).await;
-        with_deadlines(config.map_err(|error| ClientError::Kubeconfig { why: error.to_string() })?)
+        with_deadlines(config.map_err(|error| ClientError::Kubeconfig {
+            why: error.to_string(),
+        })?)
     }
 }
 
@@ -161,7 +236,9 @@ pub fn client_from_router(router: axum::Router, token: &str) -> kube::Client {
     let service = router.map_request(move |request: axum::http::Request<kube::client::Body>| {
         let (mut parts, body) = request.into_parts();
         if let Ok(value) = bearer.parse() {
-            parts.headers.insert(axum::http::header::AUTHORIZATION, value);
+            parts
+                .headers
+                .insert(axum::http::header::AUTHORIZATION, value);
         }
         axum::http::Request::from_parts(parts, axum::body::Body::new(body))
     });
@@ -174,23 +251,53 @@ mod tests {
 
     #[tokio::test]
     async fn rejects_invalid_address_and_certificate() {
-        let access = ClusterAccess { url: "http://127.0.0.1:1".into(), token: "t".into(), ca_pem: None };
-        let bad =
-            |url: &str, ca: Option<&str>| client(&ClusterAccess { url: url.into(), ca_pem: ca.map(Into::into), ..access.clone() }).err();
-        assert!(matches!(bad("http://[", None), Some(ClientError::Url { .. })));
-        assert!(matches!(bad("https://x", Some("nothing")), Some(ClientError::Ca { .. })));
+        let access = ClusterAccess {
+            url: "http://127.0.0.1:1".into(),
+            token: "t".into(),
+            ca_pem: None,
+        };
+        let bad = |url: &str, ca: Option<&str>| {
+            client(&ClusterAccess {
+                url: url.into(),
+                ca_pem: ca.map(Into::into),
+                ..access.clone()
+            })
+            .err()
+        };
+        assert!(matches!(
+            bad("http://[", None),
+            Some(ClientError::Url { .. })
+        ));
+        assert!(matches!(
+            bad("https://x", Some("nothing")),
+            Some(ClientError::Ca { .. })
+        ));
         assert!(bad("http://127.0.0.1:1", None).is_none());
-        assert!(!format!("{:?}", ClusterAccess { token: "hush".into(), ..access }).contains("hush"));
+        assert!(
+            !format!(
+                "{:?}",
+                ClusterAccess {
+                    token: "hush".into(),
+                    ..access
+                }
+            )
+            .contains("hush")
+        );
     }
 
     #[test]
     fn unknown_context_error_lists_available_contexts() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("config");
-        let contexts =
-            "apiVersion: v1\nkind: Config\nclusters: []\nusers: []\ncontexts:\n- name: staging\n  context: {cluster: a, user: a}\n";
+        let contexts = "apiVersion: v1\nkind: Config\nclusters: []\nusers: []\ncontexts:\n- name: staging\n  context: {cluster: a, user: a}\n";
         std::fs::write(&file, contexts).unwrap();
-        let named = |context: Option<&str>| Kubeconfig { file: Some(file.clone()), context: context.map(Into::into) }.context_name();
+        let named = |context: Option<&str>| {
+            Kubeconfig {
+                file: Some(file.clone()),
+                context: context.map(Into::into),
+            }
+            .context_name()
+        };
         assert_eq!(named(Some("staging")).unwrap(), "staging");
         for wanted in [None, Some("production")] {
             let error = named(wanted).unwrap_err().to_string();
@@ -199,11 +306,23 @@ mod tests {
         let contexts = "apiVersion: v1\nkind: Config\nclusters:\n- name: a\n  cluster: {server: 'https://a:6443', certificate-authority: ca.pem}\nusers:\n\
             - name: me\n  user: {token: mine}\ncontexts:\n- name: staging\n  context: {cluster: a, user: me}\ncurrent-context: staging\n";
         std::fs::write(&file, contexts).unwrap();
-        let other = Kubeconfig { file: Some(file.clone()), context: None }.with_token_file(Path::new("/t/observer.token")).unwrap();
-        assert!(other.contains("/t/observer.token") && !other.contains("mine"), "{other}");
+        let other = Kubeconfig {
+            file: Some(file.clone()),
+            context: None,
+        }
+        .with_token_file(Path::new("/t/observer.token"))
+        .unwrap();
+        assert!(
+            other.contains("/t/observer.token") && !other.contains("mine"),
+            "{other}"
+        );
         std::fs::write(&file, &other).unwrap();
         assert_eq!(named(None).unwrap(), "staging");
-        let missing = Kubeconfig { file: Some(folder.path().join("none")), context: None }.context_name();
+        let missing = Kubeconfig {
+            file: Some(folder.path().join("none")),
+            context: None,
+        }
+        .context_name();
         assert!(matches!(missing, Err(ClientError::Kubeconfig { .. })));
     }
 
@@ -213,12 +332,26 @@ mod tests {
         let file = folder.path().join("config");
         for (text, why) in [
             ("users:\n- name: me\n  user:\n\t  token: hush\n", "line 4"),
-            ("apiVersion:\u{a0}v1\nusers:\n- name: me\n  user: {token: hush}\n", "line 1 has a no-break space"),
+            (
+                "apiVersion:\u{a0}v1\nusers:\n- name: me\n  user: {token: hush}\n",
+                "line 1 has a no-break space",
+            ),
             ("", "it has no context"),
         ] {
             std::fs::write(&file, text).unwrap();
-            let error = Kubeconfig { file: Some(file.clone()), context: None }.context_name().unwrap_err().to_string();
-            assert!(error.contains(why) && error.contains(&*file.display().to_string()) && !error.contains("hush"), "{error}");
+            let error = Kubeconfig {
+                file: Some(file.clone()),
+                context: None,
+            }
+            .context_name()
+            .unwrap_err()
+            .to_string();
+            assert!(
+                error.contains(why)
+                    && error.contains(&*file.display().to_string())
+                    && !error.contains("hush"),
+                "{error}"
+            );
         }
     }
 }

@@ -66,19 +66,30 @@ impl<W: TestCluster<Objects: Send + Sync> + Send + Sync> Sink for ActionFixture<
 }
 
 /// Runs the common suite for all executors and the tests for this one, each in a separate cluster.
-pub(super) async fn all<W: TestCluster<Objects: Send + Sync> + Send + Sync, F: Future<Output = W> + Send>(make: impl Fn() -> F) {
+pub(super) async fn all<
+    W: TestCluster<Objects: Send + Sync> + Send + Sync,
+    F: Future<Output = W> + Send,
+>(
+    make: impl Fn() -> F,
+) {
     for remediation in catalogue() {
         // Actions on other objects than the Deployment have only the cases below.
         if super::plan::target(work(remediation.clone()).action()) == deployment_ref() {
             picket_executor_conformance::all(|| {
                 let (world, remediation) = (make(), remediation.clone());
-                async move { ActionFixture { world: seeded(world.await), remediation } }
+                async move {
+                    ActionFixture {
+                        world: seeded(world.await),
+                        remediation,
+                    }
+                }
             })
             .await;
         }
         applies_once_with_its_stamp(&ready_for(make().await, &remediation), &remediation).await;
         is_proven_after_a_lost_answer(&ready_for(make().await, &remediation), &remediation).await;
-        is_proven_absent_when_never_sent(&ready_for(make().await, &remediation), &remediation).await;
+        is_proven_absent_when_never_sent(&ready_for(make().await, &remediation), &remediation)
+            .await;
         is_undone_or_refused(&ready_for(make().await, &remediation), &remediation).await;
     }
     a_stale_version_conflicts(&make).await;
@@ -92,8 +103,13 @@ pub(super) async fn all<W: TestCluster<Objects: Send + Sync> + Send + Sync, F: F
     a_second_quarantine_uses_the_same_policy(&seeded(make().await)).await;
     restores_replicas_after_scale_to_zero(&seeded(make().await)).await;
     for remediation in catalogue() {
-        target_fence_rejects_earlier_writes(&ready_for(make().await, &remediation), &remediation).await;
-        namespace_fence_rejects_only_lower_tokens(&ready_for(make().await, &remediation), &remediation).await;
+        target_fence_rejects_earlier_writes(&ready_for(make().await, &remediation), &remediation)
+            .await;
+        namespace_fence_rejects_only_lower_tokens(
+            &ready_for(make().await, &remediation),
+            &remediation,
+        )
+        .await;
     }
     fencing_missing_target_succeeds(&seeded(make().await)).await;
 }
@@ -103,19 +119,42 @@ fn catalogue() -> Vec<Remediation> {
     vec![
         Remediation::RolloutRestart,
         Remediation::Rollback { to_revision: 1 },
-        Remediation::Scale { replicas: 5, from: 3 },
-        Remediation::Scale { replicas: 0, from: 3 },
-        Remediation::SetMemoryLimit { container: container(), limit_bytes: 1 << 30 },
-        Remediation::SetResources { container: container(), cpu_request_millicores: 900, memory_bytes: 768 << 20 },
-        Remediation::ExpandVolume { claim: "data-cart".into(), size_bytes: 20 << 30 },
-        Remediation::RenewCertificate { secret: "cart-tls".into() },
+        Remediation::Scale {
+            replicas: 5,
+            from: 3,
+        },
+        Remediation::Scale {
+            replicas: 0,
+            from: 3,
+        },
+        Remediation::SetMemoryLimit {
+            container: container(),
+            limit_bytes: 1 << 30,
+        },
+        Remediation::SetResources {
+            container: container(),
+            cpu_request_millicores: 900,
+            memory_bytes: 768 << 20,
+        },
+        Remediation::ExpandVolume {
+            claim: "data-cart".into(),
+            size_bytes: 20 << 30,
+        },
+        Remediation::RenewCertificate {
+            secret: "cart-tls".into(),
+        },
         Remediation::Quarantine,
-        Remediation::SetReplicaBounds { autoscaler: "cart-scaler".into(), min: 2, max: 12, from_max: 9 },
+        Remediation::SetReplicaBounds {
+            autoscaler: "cart-scaler".into(),
+            min: 2,
+            max: 12,
+            from_max: 9,
+        },
     ]
 }
 
-/// Returns an autoscaler of this workload. The suite's namespace has one only for the action that needs it, because it would own the
-/// replicas.
+/// Returns an autoscaler of this workload. The suite's namespace has one only for the action that
+/// needs it, because it would own the replicas.
 fn autoscaler(name: &str, workload: &str) -> Value {
     json!({"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": name, "namespace": "shop"},
         "spec": {"minReplicas": 2, "maxReplicas": 9, "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": workload}}})
@@ -124,7 +163,10 @@ fn autoscaler(name: &str, workload: &str) -> Value {
 /// Adds the suite's objects, and those that only this action needs.
 fn ready_for<W: TestCluster>(world: W, remediation: &Remediation) -> W {
     let world = seeded(world);
-    if let Remediation::SetReplicaBounds { autoscaler: name, .. } = remediation {
+    if let Remediation::SetReplicaBounds {
+        autoscaler: name, ..
+    } = remediation
+    {
         world.put_external(autoscaler(name, "cart"));
     }
     world
@@ -147,7 +189,9 @@ fn template(version: &str) -> Value {
 }
 
 fn seeded<W: TestCluster>(world: W) -> W {
-    world.put_external(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}));
+    world.put_external(
+        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}),
+    );
     world.put_external(json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
         "metadata": {"name": "cart", "namespace": "shop", "labels": {"app": "cart"}, "annotations": {"deployment.kubernetes.io/revision": "2"}},
@@ -178,11 +222,18 @@ fn seeded<W: TestCluster>(world: W) -> W {
 }
 
 fn work(remediation: Remediation) -> Work {
-    Work::Do { action: Action { service: ServiceId::new("east", "shop", "cart"), remediation } }
+    Work::Do {
+        action: Action {
+            service: ServiceId::new("east", "shop", "cart"),
+            remediation,
+        },
+    }
 }
 
 fn undo(remediation: Remediation, receipt: Receipt) -> Work {
-    let Work::Do { action } = work(remediation) else { unreachable!("`work` returns `Work::Do`") };
+    let Work::Do { action } = work(remediation) else {
+        unreachable!("`work` returns `Work::Do`")
+    };
     Work::Undo { action, receipt }
 }
 
@@ -195,49 +246,99 @@ fn annotation(object: &Value, key: &str) -> Option<String> {
 }
 
 fn has_fields(object: &Value, fields: &std::collections::BTreeMap<String, Value>) -> bool {
-    fields.iter().all(|(pointer, value)| object.pointer(pointer).unwrap_or(&Value::Null) == value)
+    fields
+        .iter()
+        .all(|(pointer, value)| object.pointer(pointer).unwrap_or(&Value::Null) == value)
 }
 
 async fn applies_once_with_its_stamp<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let untouched = world.read(&super::plan::target(work.action()));
     let before = executor.prepare(&work).await.unwrap();
-    assert_eq!(world.read(&before.object), untouched, "{remediation:?}: preparing changes nothing");
-    assert!(!before.content.to_string().contains("tls.key"), "a private key in the journal");
+    assert_eq!(
+        world.read(&before.object),
+        untouched,
+        "{remediation:?}: preparing changes nothing"
+    );
+    assert!(
+        !before.content.to_string().contains("tls.key"),
+        "a private key in the journal"
+    );
     let claim = claimed("act-1", &work, 7);
     let receipt = executor.execute(&claim, &before, NOW).await.unwrap();
     let made = world.read(&before.object).unwrap();
-    assert_eq!(annotation(&made, ACTION_ID).as_deref(), Some("act-1"), "{remediation:?}");
+    assert_eq!(
+        annotation(&made, ACTION_ID).as_deref(),
+        Some("act-1"),
+        "{remediation:?}"
+    );
     assert_eq!(annotation(&made, FENCING_TOKEN).as_deref(), Some("7"));
     if super::generation::counts_specs(&before.object) {
-        assert_eq!(annotation(&made, STAMPED_GENERATION), Some(made["metadata"]["generation"].to_string()), "{remediation:?}");
+        assert_eq!(
+            annotation(&made, STAMPED_GENERATION),
+            Some(made["metadata"]["generation"].to_string()),
+            "{remediation:?}"
+        );
     }
-    assert_eq!(receipt.resource_version_after, made["metadata"]["resourceVersion"].as_str().unwrap());
+    assert_eq!(
+        receipt.resource_version_after,
+        made["metadata"]["resourceVersion"].as_str().unwrap()
+    );
     assert_eq!(receipt.resource_version_before, before.resource_version);
-    assert!(receipt.after.len() > 1 && has_fields(&made, &receipt.after), "{remediation:?}: {receipt:?}");
+    assert!(
+        receipt.after.len() > 1 && has_fields(&made, &receipt.after),
+        "{remediation:?}: {receipt:?}"
+    );
     assert_ne!(receipt.before, receipt.after);
     if let Some(untouched) = untouched {
-        assert!(has_fields(&untouched, &receipt.before), "{remediation:?}: {receipt:?}");
+        assert!(
+            has_fields(&untouched, &receipt.before),
+            "{remediation:?}: {receipt:?}"
+        );
     }
     if remediation.kind() == RemediationKind::RenewCertificate {
-        assert_eq!(made["data"]["tls.key"], "aw==", "a secret keeps what was not read");
+        assert_eq!(
+            made["data"]["tls.key"], "aw==",
+            "a secret keeps what was not read"
+        );
     }
     if matches!(remediation, Remediation::Rollback { .. }) {
         assert_eq!(made["spec"]["template"], template("v1"));
     }
     let again = executor.execute(&claim, &before, NOW).await;
-    assert!(matches!(again, Err(PortError::Conflict { .. })), "{remediation:?}: {again:?}");
-    assert_eq!(world.read(&before.object).unwrap(), made, "a second copy changes nothing");
+    assert!(
+        matches!(again, Err(PortError::Conflict { .. })),
+        "{remediation:?}: {again:?}"
+    );
+    assert_eq!(
+        world.read(&before.object).unwrap(),
+        made,
+        "a second copy changes nothing"
+    );
 }
 
 async fn is_proven_after_a_lost_answer<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
-    let answer = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await.unwrap();
+    let answer = executor
+        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .await
+        .unwrap();
     let made = world.read(&before.object).unwrap();
-    let proof = executor.prove(&"act-1".into(), FencingToken(7), &work, &before, NOW).await.unwrap();
-    assert_eq!(proof, Proof::Effect(answer), "{remediation:?}: the proof must equal the lost receipt");
-    assert_eq!(world.read(&before.object).unwrap(), made, "proving an effect writes nothing");
+    let proof = executor
+        .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
+        .await
+        .unwrap();
+    assert_eq!(
+        proof,
+        Proof::Effect(answer),
+        "{remediation:?}: the proof must equal the lost receipt"
+    );
+    assert_eq!(
+        world.read(&before.object).unwrap(),
+        made,
+        "proving an effect writes nothing"
+    );
 }
 
 async fn is_proven_absent_when_never_sent<W: TestCluster>(world: &W, remediation: &Remediation) {
@@ -248,20 +349,43 @@ async fn is_proven_absent_when_never_sent<W: TestCluster>(world: &W, remediation
     assert_eq!(prove().await.unwrap(), Proof::Absence, "{remediation:?}");
     let fenced = world.read(&before.object).unwrap();
     assert_eq!(annotation(&fenced, FENCING_TOKEN).as_deref(), Some("8"));
-    assert_eq!(annotation(&fenced, ACTION_ID), None, "a fence must not set an action id");
+    assert_eq!(
+        annotation(&fenced, ACTION_ID),
+        None,
+        "a fence must not set an action id"
+    );
     match &reading(&before)["target"] {
         Value::Null => assert_eq!(fenced["spec"], lifted_spec()),
         target => assert_eq!(fenced["spec"], target["spec"]),
     }
-    assert_eq!(prove().await.unwrap(), Proof::Absence, "{remediation:?}: the answer of the first proof may be lost too");
-    let late = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await;
-    assert!(matches!(late, Err(PortError::Conflict { .. })), "{remediation:?}: {late:?}");
+    assert_eq!(
+        prove().await.unwrap(),
+        Proof::Absence,
+        "{remediation:?}: the answer of the first proof may be lost too"
+    );
+    let late = executor
+        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .await;
+    assert!(
+        matches!(late, Err(PortError::Conflict { .. })),
+        "{remediation:?}: {late:?}"
+    );
     let after = world.read(&before.object).unwrap();
-    assert_eq!((annotation(&after, ACTION_ID), &after["spec"]), (None, &fenced["spec"]), "the late write changed nothing");
+    assert_eq!(
+        (annotation(&after, ACTION_ID), &after["spec"]),
+        (None, &fenced["spec"]),
+        "the late write changed nothing"
+    );
     // The next claim's token is at least the fence.
     let before = executor.prepare(&work).await.unwrap();
-    executor.execute(&claimed("act-2", &work, 8), &before, NOW).await.unwrap();
-    assert_eq!(annotation(&world.read(&before.object).unwrap(), ACTION_ID).as_deref(), Some("act-2"));
+    executor
+        .execute(&claimed("act-2", &work, 8), &before, NOW)
+        .await
+        .unwrap();
+    assert_eq!(
+        annotation(&world.read(&before.object).unwrap(), ACTION_ID).as_deref(),
+        Some("act-2")
+    );
 }
 
 fn reading(before: &TargetSnapshot) -> &Value {
@@ -271,25 +395,48 @@ fn reading(before: &TargetSnapshot) -> &Value {
 async fn is_undone_or_refused<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
-    let receipt = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await.unwrap();
+    let receipt = executor
+        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .await
+        .unwrap();
     let undo = undo(remediation.clone(), receipt.clone());
     let prepared = executor.prepare(&undo).await;
     if remediation.kind().reversibility() == picket_core::action::Reversibility::None {
-        assert!(matches!(prepared, Err(PortError::Refused { .. })), "{remediation:?}: {prepared:?}");
+        assert!(
+            matches!(prepared, Err(PortError::Refused { .. })),
+            "{remediation:?}: {prepared:?}"
+        );
         return;
     }
     let second = prepared.unwrap();
-    let undone = executor.execute(&claimed("act-2", &undo, 8), &second, NOW).await.unwrap();
+    let undone = executor
+        .execute(&claimed("act-2", &undo, 8), &second, NOW)
+        .await
+        .unwrap();
     let made = world.read(&second.object).unwrap();
-    assert_eq!(annotation(&made, ACTION_ID).as_deref(), Some("act-2"), "an undo has its own stamp");
+    assert_eq!(
+        annotation(&made, ACTION_ID).as_deref(),
+        Some("act-2"),
+        "an undo has its own stamp"
+    );
     match &reading(&before)["target"] {
-        Value::Null => assert_eq!(made["spec"], lifted_spec(), "an undo disables the created policy"),
+        Value::Null => assert_eq!(
+            made["spec"],
+            lifted_spec(),
+            "an undo disables the created policy"
+        ),
         target => assert_eq!(made["spec"], target["spec"], "{remediation:?}"),
     }
-    let proof = executor.prove(&"act-2".into(), FencingToken(8), &undo, &second, NOW).await.unwrap();
+    let proof = executor
+        .prove(&"act-2".into(), FencingToken(8), &undo, &second, NOW)
+        .await
+        .unwrap();
     assert_eq!(proof, Proof::Effect(undone));
     let twice = executor.prepare(&undo).await;
-    assert!(matches!(twice, Err(PortError::Refused { .. })), "the parent's stamp is gone: {twice:?}");
+    assert!(
+        matches!(twice, Err(PortError::Refused { .. })),
+        "the parent's stamp is gone: {twice:?}"
+    );
 }
 
 /// Tests that the write does not overwrite a change that another client makes after the claim.
@@ -300,38 +447,73 @@ async fn a_stale_version_conflicts<W: TestCluster, F: Future<Output = W>>(make: 
         ("/metadata/annotations/team", json!("shop")),
     ] {
         let world = seeded(make().await);
-        let (executor, work) = (executor(&world), work(Remediation::Scale { replicas: 5, from: 3 }));
+        let (executor, work) = (
+            executor(&world),
+            work(Remediation::Scale {
+                replicas: 5,
+                from: 3,
+            }),
+        );
         let before = executor.prepare(&work).await.unwrap();
-        let theirs = with(&world.read(&before.object).unwrap(), &Fields::from([(field.to_owned(), value)])).unwrap();
+        let theirs = with(
+            &world.read(&before.object).unwrap(),
+            &Fields::from([(field.to_owned(), value)]),
+        )
+        .unwrap();
         world.put_external(theirs);
         let stands = world.read(&before.object);
-        let answer = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await;
-        assert!(matches!(answer, Err(PortError::Conflict { .. })), "{field}: {answer:?}");
+        let answer = executor
+            .execute(&claimed("act-1", &work, 7), &before, NOW)
+            .await;
+        assert!(
+            matches!(answer, Err(PortError::Conflict { .. })),
+            "{field}: {answer:?}"
+        );
         assert_eq!(world.read(&before.object), stands);
     }
 }
 
 async fn an_undo_is_refused_after_a_foreign_change<W: TestCluster>(world: &W) {
-    let remediation = Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 1 << 30 };
+    let remediation = Remediation::SetMemoryLimit {
+        container: "cart".into(),
+        limit_bytes: 1 << 30,
+    };
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
-    let receipt = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await.unwrap();
+    let receipt = executor
+        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .await
+        .unwrap();
     let undo = undo(remediation, receipt);
     let mut theirs = world.read(&before.object).unwrap();
-    theirs["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"] = json!("2Gi");
+    theirs["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"] =
+        json!("2Gi");
     world.put_external(theirs.clone());
     let answer = executor.prepare(&undo).await;
-    assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("another client")), "{answer:?}");
+    assert!(
+        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("another client")),
+        "{answer:?}"
+    );
     // The undo keeps the other client's change of another field.
-    theirs["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"] = json!("1Gi");
+    theirs["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"] =
+        json!("1Gi");
     theirs["spec"]["replicas"] = json!(4);
-    theirs["metadata"].as_object_mut().unwrap().remove("resourceVersion");
+    theirs["metadata"]
+        .as_object_mut()
+        .unwrap()
+        .remove("resourceVersion");
     world.put_external(theirs.clone());
     let second = executor.prepare(&undo).await.unwrap();
-    executor.execute(&claimed("act-2", &undo, 8), &second, NOW).await.unwrap();
+    executor
+        .execute(&claimed("act-2", &undo, 8), &second, NOW)
+        .await
+        .unwrap();
     let made = world.read(&second.object).unwrap();
     assert_eq!(made["spec"]["replicas"], 4);
-    assert_eq!(made["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"], "512Mi");
+    assert_eq!(
+        made["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"],
+        "512Mi"
+    );
 }
 
 async fn proves_absence_unless_spec_changed<W: TestCluster>(world: &W) {
@@ -340,91 +522,193 @@ async fn proves_absence_unless_spec_changed<W: TestCluster>(world: &W) {
     let mut theirs = world.read(&before.object).unwrap();
     theirs["status"]["readyReplicas"] = json!(2);
     world.put_external(theirs.clone());
-    let answer = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await;
-    assert!(matches!(answer, Err(PortError::Conflict { .. })), "{answer:?}");
-    let proof = executor.prove(&"act-1".into(), FencingToken(7), &work, &before, NOW).await.unwrap();
+    let answer = executor
+        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .await;
+    assert!(
+        matches!(answer, Err(PortError::Conflict { .. })),
+        "{answer:?}"
+    );
+    let proof = executor
+        .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
+        .await
+        .unwrap();
     assert_eq!(proof, Proof::Absence);
-    assert_eq!(annotation(&world.read(&before.object).unwrap(), FENCING_TOKEN).as_deref(), Some("8"));
+    assert_eq!(
+        annotation(&world.read(&before.object).unwrap(), FENCING_TOKEN).as_deref(),
+        Some("8")
+    );
     let before = executor.prepare(&work).await.unwrap();
     theirs["spec"]["replicas"] = json!(4);
-    theirs["metadata"].as_object_mut().unwrap().remove("resourceVersion");
+    theirs["metadata"]
+        .as_object_mut()
+        .unwrap()
+        .remove("resourceVersion");
     world.put_external(theirs);
-    let proof = executor.prove(&"act-2".into(), FencingToken(8), &work, &before, NOW).await.unwrap();
-    assert!(matches!(proof, Proof::Neither(_)), "{proof:?}: their change may have come after ours");
-    let late = executor.execute(&claimed("act-2", &work, 8), &before, NOW).await;
-    assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}: but nothing more can land");
+    let proof = executor
+        .prove(&"act-2".into(), FencingToken(8), &work, &before, NOW)
+        .await
+        .unwrap();
+    assert!(
+        matches!(proof, Proof::Neither(_)),
+        "{proof:?}: their change may have come after ours"
+    );
+    let late = executor
+        .execute(&claimed("act-2", &work, 8), &before, NOW)
+        .await;
+    assert!(
+        matches!(late, Err(PortError::Conflict { .. })),
+        "{late:?}: but nothing more can land"
+    );
 }
 
 async fn a_lower_token_is_refused_by_the_sink<W: TestCluster>(world: &W) {
-    let (executor, first) = (executor(world), work(Remediation::Scale { replicas: 5, from: 3 }));
+    let (executor, first) = (
+        executor(world),
+        work(Remediation::Scale {
+            replicas: 5,
+            from: 3,
+        }),
+    );
     let before = executor.prepare(&first).await.unwrap();
-    executor.execute(&claimed("act-1", &first, 7), &before, NOW).await.unwrap();
+    executor
+        .execute(&claimed("act-1", &first, 7), &before, NOW)
+        .await
+        .unwrap();
     let stands = world.read(&before.object);
     let objects = world.objects();
-    for annotations in [json!({ FENCING_TOKEN: "6" }), json!({ FENCING_TOKEN: null })] {
+    for annotations in [
+        json!({ FENCING_TOKEN: "6" }),
+        json!({ FENCING_TOKEN: null }),
+    ] {
         let patch = json!({"metadata": {"annotations": annotations}, "spec": {"replicas": 9}});
         let answer = objects.patch(&before.object, &patch, Mode::Commit).await;
-        assert!(matches!(answer, Err(PortError::Refused { .. })), "{answer:?}");
+        assert!(
+            matches!(answer, Err(PortError::Refused { .. })),
+            "{answer:?}"
+        );
     }
     let bare = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "new", "namespace": "shop"},
         "spec": {"podSelector": {}}});
-    let answer = objects.create(&Kind::NetworkPolicy.named("shop", "new"), &bare, Mode::Commit).await;
-    assert!(matches!(answer, Err(PortError::Refused { .. })), "{answer:?}");
-    let second = work(Remediation::Scale { replicas: 6, from: 5 });
+    let answer = objects
+        .create(
+            &Kind::NetworkPolicy.named("shop", "new"),
+            &bare,
+            Mode::Commit,
+        )
+        .await;
+    assert!(
+        matches!(answer, Err(PortError::Refused { .. })),
+        "{answer:?}"
+    );
+    let second = work(Remediation::Scale {
+        replicas: 6,
+        from: 5,
+    });
     let before = executor.prepare(&second).await.unwrap();
     assert_eq!(before.token, Some(FencingToken(7)));
-    let answer = executor.execute(&claimed("act-0", &second, 6), &before, NOW).await;
-    assert!(matches!(answer, Err(PortError::Refused { .. })), "{answer:?}");
+    let answer = executor
+        .execute(&claimed("act-0", &second, 6), &before, NOW)
+        .await;
+    assert!(
+        matches!(answer, Err(PortError::Refused { .. })),
+        "{answer:?}"
+    );
     assert_eq!(world.read(&before.object), stands);
 }
 
 async fn refuses_impossible_actions_before_claim<W: TestCluster>(world: &W) {
     let executor = executor(world);
     for remediation in [
-        Remediation::Scale { replicas: 3, from: 2 },
+        Remediation::Scale {
+            replicas: 3,
+            from: 2,
+        },
         Remediation::Rollback { to_revision: 9 },
         Remediation::Rollback { to_revision: 2 },
-        Remediation::SetMemoryLimit { container: "nobody".into(), limit_bytes: 1 << 30 },
-        Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 512 << 20 },
-        Remediation::ExpandVolume { claim: "data-cart".into(), size_bytes: 5 << 30 },
+        Remediation::SetMemoryLimit {
+            container: "nobody".into(),
+            limit_bytes: 1 << 30,
+        },
+        Remediation::SetMemoryLimit {
+            container: "cart".into(),
+            limit_bytes: 512 << 20,
+        },
+        Remediation::ExpandVolume {
+            claim: "data-cart".into(),
+            size_bytes: 5 << 30,
+        },
     ] {
         let answer = executor.prepare(&work(remediation.clone())).await;
-        assert!(matches!(answer, Err(PortError::Refused { .. })), "{remediation:?}: {answer:?}");
+        assert!(
+            matches!(answer, Err(PortError::Refused { .. })),
+            "{remediation:?}: {answer:?}"
+        );
     }
-    let answer = executor.prepare(&work(Remediation::RenewCertificate { secret: "nothing".into() })).await;
-    assert!(matches!(answer, Err(PortError::NotFound { .. })), "{answer:?}");
+    let answer = executor
+        .prepare(&work(Remediation::RenewCertificate {
+            secret: "nothing".into(),
+        }))
+        .await;
+    assert!(
+        matches!(answer, Err(PortError::NotFound { .. })),
+        "{answer:?}"
+    );
     let mut theirs = world.read(&deployment_ref()).unwrap();
     theirs["metadata"]["labels"]["picket.dev/managed"] = json!("false");
     world.put_external(theirs);
     for remediation in [Remediation::RolloutRestart, Remediation::Quarantine] {
         let answer = executor.prepare(&work(remediation.clone())).await;
-        assert!(matches!(answer, Err(PortError::Refused { .. })), "{remediation:?}: {answer:?}");
+        assert!(
+            matches!(answer, Err(PortError::Refused { .. })),
+            "{remediation:?}: {answer:?}"
+        );
     }
 }
 
 async fn restores_replicas_after_scale_to_zero<W: TestCluster>(world: &W) {
     let executor = executor(world);
-    for (entry, token, replicas, from, noted) in [("act-1", 7, 0, 3, Some("3")), ("act-2", 8, 3, 0, None)] {
+    for (entry, token, replicas, from, noted) in
+        [("act-1", 7, 0, 3, Some("3")), ("act-2", 8, 3, 0, None)]
+    {
         let work = work(Remediation::Scale { replicas, from });
         let before = executor.prepare(&work).await.unwrap();
-        executor.execute(&claimed(entry, &work, token), &before, NOW).await.unwrap();
+        executor
+            .execute(&claimed(entry, &work, token), &before, NOW)
+            .await
+            .unwrap();
         let made = world.read(&before.object).unwrap();
         assert_eq!(made["spec"]["replicas"], replicas);
-        assert_eq!(annotation(&made, stamp::REPLICAS_BEFORE_ZERO).as_deref(), noted);
+        assert_eq!(
+            annotation(&made, stamp::REPLICAS_BEFORE_ZERO).as_deref(),
+            noted
+        );
     }
 }
 
 async fn a_second_quarantine_uses_the_same_policy<W: TestCluster>(world: &W) {
     let (executor, work) = (executor(world), work(Remediation::Quarantine));
     let before = executor.prepare(&work).await.unwrap();
-    let receipt = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await.unwrap();
+    let receipt = executor
+        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .await
+        .unwrap();
     let lift = undo(Remediation::Quarantine, receipt);
     let second = executor.prepare(&lift).await.unwrap();
-    executor.execute(&claimed("act-2", &lift, 8), &second, NOW).await.unwrap();
+    executor
+        .execute(&claimed("act-2", &lift, 8), &second, NOW)
+        .await
+        .unwrap();
     let third = executor.prepare(&work).await.unwrap();
-    let receipt = executor.execute(&claimed("act-3", &work, 9), &third, NOW).await.unwrap();
+    let receipt = executor
+        .execute(&claimed("act-3", &work, 9), &third, NOW)
+        .await
+        .unwrap();
     let made = world.read(&third.object).unwrap();
-    assert_eq!(made["spec"]["podSelector"]["matchLabels"], json!({"app": "cart"}));
+    assert_eq!(
+        made["spec"]["podSelector"]["matchLabels"],
+        json!({"app": "cart"})
+    );
     assert_eq!(receipt.before["/spec"], lifted_spec());
 }
 
@@ -435,39 +719,95 @@ async fn target_fence_rejects_earlier_writes<W: TestCluster>(world: &W, remediat
     let untouched = world.read(&before.object);
     executor.fence(&work, FencingToken(9)).await.unwrap();
     let fenced = world.read(&before.object).unwrap();
-    assert_eq!((annotation(&fenced, FENCING_TOKEN).as_deref(), annotation(&fenced, ACTION_ID)), (Some("9"), None), "{remediation:?}");
-    assert_eq!(fenced["spec"], untouched.map_or_else(lifted_spec, |object| object["spec"].clone()), "the fence and nothing else");
+    assert_eq!(
+        (
+            annotation(&fenced, FENCING_TOKEN).as_deref(),
+            annotation(&fenced, ACTION_ID)
+        ),
+        (Some("9"), None),
+        "{remediation:?}"
+    );
+    assert_eq!(
+        fenced["spec"],
+        untouched.map_or_else(lifted_spec, |object| object["spec"].clone()),
+        "the fence and nothing else"
+    );
     executor.fence(&work, FencingToken(8)).await.unwrap();
     executor.fence(&work, FencingToken(9)).await.unwrap();
-    assert_eq!(world.read(&before.object).unwrap(), fenced, "{remediation:?}: an existing fence is not written again");
-    let late = executor.execute(&claimed("act-1", &work, 7), &before, NOW).await;
-    assert!(matches!(late, Err(PortError::Conflict { .. })), "{remediation:?}: {late:?}");
-    let proof = executor.prove(&"act-1".into(), FencingToken(7), &work, &before, NOW).await.unwrap();
-    assert_eq!(proof, Proof::Absence, "{remediation:?}: absence can still be proven from the journal");
+    assert_eq!(
+        world.read(&before.object).unwrap(),
+        fenced,
+        "{remediation:?}: an existing fence is not written again"
+    );
+    let late = executor
+        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .await;
+    assert!(
+        matches!(late, Err(PortError::Conflict { .. })),
+        "{remediation:?}: {late:?}"
+    );
+    let proof = executor
+        .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
+        .await
+        .unwrap();
+    assert_eq!(
+        proof,
+        Proof::Absence,
+        "{remediation:?}: absence can still be proven from the journal"
+    );
     let before = executor.prepare(&work).await.unwrap();
-    executor.execute(&claimed("act-2", &work, 10), &before, NOW).await.unwrap();
+    executor
+        .execute(&claimed("act-2", &work, 10), &before, NOW)
+        .await
+        .unwrap();
 }
 
-async fn namespace_fence_rejects_only_lower_tokens<W: TestCluster>(world: &W, remediation: &Remediation) {
+async fn namespace_fence_rejects_only_lower_tokens<W: TestCluster>(
+    world: &W,
+    remediation: &Remediation,
+) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     for _ in 0..2 {
         executor.fence_all(FencingToken(9)).await.unwrap();
     }
-    assert_eq!(annotation(&world.read(&Kind::namespace("shop")).unwrap(), FENCING_TOKEN).as_deref(), Some("9"));
+    assert_eq!(
+        annotation(
+            &world.read(&Kind::namespace("shop")).unwrap(),
+            FENCING_TOKEN
+        )
+        .as_deref(),
+        Some("9")
+    );
     let stands = world.read(&before.object);
-    let late = executor.execute(&claimed("act-1", &work, 8), &before, NOW).await;
-    assert!(matches!(late, Err(PortError::Refused { .. })), "{remediation:?}: {late:?}");
+    let late = executor
+        .execute(&claimed("act-1", &work, 8), &before, NOW)
+        .await;
+    assert!(
+        matches!(late, Err(PortError::Refused { .. })),
+        "{remediation:?}: {late:?}"
+    );
     assert_eq!(world.read(&before.object), stands);
     // An earlier claim can be proven under the new fence, and the next claim has a higher token.
-    let proof = executor.prove(&"act-1".into(), FencingToken(8), &work, &before, NOW).await.unwrap();
+    let proof = executor
+        .prove(&"act-1".into(), FencingToken(8), &work, &before, NOW)
+        .await
+        .unwrap();
     assert_eq!(proof, Proof::Absence, "{remediation:?}");
     let before = executor.prepare(&work).await.unwrap();
-    executor.execute(&claimed("act-2", &work, 10), &before, NOW).await.unwrap();
+    executor
+        .execute(&claimed("act-2", &work, 10), &before, NOW)
+        .await
+        .unwrap();
 }
 
 async fn fencing_missing_target_succeeds<W: TestCluster>(world: &W) {
-    let gone = Work::Do { action: Action { service: ServiceId::new("east", "shop", "gone"), remediation: Remediation::RolloutRestart } };
+    let gone = Work::Do {
+        action: Action {
+            service: ServiceId::new("east", "shop", "gone"),
+            remediation: Remediation::RolloutRestart,
+        },
+    };
     executor(world).fence(&gone, FencingToken(9)).await.unwrap();
     assert_eq!(world.read(&Kind::Deployment.named("shop", "gone")), None);
 }

@@ -29,17 +29,27 @@ const KNOWN_SIDECARS: [&str; 17] = [
     "vault-agent",
 ];
 
-/// Returns the container that the annotation names, else the one with the name of the workload, else the only container that is not a known
-/// sidecar. Never guesses the first one.
+/// Returns the container that the annotation names, else the one with the name of the workload,
+/// else the only container that is not a known sidecar. Never guesses the first one.
 pub(super) fn main(deployment: &Value) -> Option<&Value> {
     let template = deployment.pointer("/spec/template")?;
     let all = || list(&template["spec"], "containers");
-    let named = |name: &Value| all().find(|container| container["name"].is_string() && container["name"] == *name);
-    let declared = template.pointer("/metadata/annotations").and_then(|annotations| named(annotations.get(DEFAULT_CONTAINER)?));
-    declared.or_else(|| named(&deployment["metadata"]["name"])).or_else(|| {
-        let is_helper = |container: &&Value| container["name"].as_str().is_some_and(|name| KNOWN_SIDECARS.contains(&name));
-        only(all()).or_else(|| only(all().filter(|container| !is_helper(container))))
-    })
+    let named = |name: &Value| {
+        all().find(|container| container["name"].is_string() && container["name"] == *name)
+    };
+    let declared = template
+        .pointer("/metadata/annotations")
+        .and_then(|annotations| named(annotations.get(DEFAULT_CONTAINER)?));
+    declared
+        .or_else(|| named(&deployment["metadata"]["name"]))
+        .or_else(|| {
+            let is_helper = |container: &&Value| {
+                container["name"]
+                    .as_str()
+                    .is_some_and(|name| KNOWN_SIDECARS.contains(&name))
+            };
+            only(all()).or_else(|| only(all().filter(|container| !is_helper(container))))
+        })
 }
 
 fn only<'a>(mut containers: impl Iterator<Item = &'a Value>) -> Option<&'a Value> {
@@ -48,13 +58,29 @@ fn only<'a>(mut containers: impl Iterator<Item = &'a Value>) -> Option<&'a Value
 
 /// Returns all containers of a workload that has more than one, and an empty list otherwise.
 pub(super) fn readings_if_multiple(deployment: &Value) -> Vec<ContainerReading> {
-    let spec = deployment.pointer("/spec/template/spec").unwrap_or(&Value::Null);
+    let spec = deployment
+        .pointer("/spec/template/spec")
+        .unwrap_or(&Value::Null);
     let main = list(spec, "containers").map(|container| (container, ContainerRole::Main));
-    let before = list(spec, "initContainers")
-        .map(|container| (container, if is_sidecar(container) { ContainerRole::Sidecar } else { ContainerRole::Init }));
+    let before = list(spec, "initContainers").map(|container| {
+        (
+            container,
+            if is_sidecar(container) {
+                ContainerRole::Sidecar
+            } else {
+                ContainerRole::Init
+            },
+        )
+    });
     let reading = |(container, role): (&Value, ContainerRole)| {
-        let memory_limit_bytes = container.pointer("/resources/limits/memory").and_then(quantity::of);
-        Some(ContainerReading { name: container["name"].as_str()?.to_owned(), role, memory_limit_bytes })
+        let memory_limit_bytes = container
+            .pointer("/resources/limits/memory")
+            .and_then(quantity::of);
+        Some(ContainerReading {
+            name: container["name"].as_str()?.to_owned(),
+            role,
+            memory_limit_bytes,
+        })
     };
     let all: Vec<_> = main.chain(before).filter_map(reading).collect();
     if all.len() > 1 { all } else { Vec::new() }
@@ -66,7 +92,10 @@ mod tests {
     use serde_json::json;
 
     fn deployment(containers: &[&str]) -> Value {
-        let containers: Vec<Value> = containers.iter().map(|name| json!({ "name": name })).collect();
+        let containers: Vec<Value> = containers
+            .iter()
+            .map(|name| json!({ "name": name }))
+            .collect();
         json!({"metadata": {"name": "cart"}, "spec": {"template": {"metadata": {"annotations": {}}, "spec": { "containers": containers }}}})
     }
 
@@ -81,10 +110,15 @@ mod tests {
             (&[], None),
         ] {
             let deployment = deployment(containers);
-            assert_eq!(main(&deployment).and_then(|container| container["name"].as_str()), expected, "{containers:?}");
+            assert_eq!(
+                main(&deployment).and_then(|container| container["name"].as_str()),
+                expected,
+                "{containers:?}"
+            );
         }
         let mut declared = deployment(&["cart", "worker"]);
-        declared["spec"]["template"]["metadata"]["annotations"][DEFAULT_CONTAINER] = json!("worker");
+        declared["spec"]["template"]["metadata"]["annotations"][DEFAULT_CONTAINER] =
+            json!("worker");
         assert_eq!(main(&declared).unwrap()["name"], "worker");
     }
 
@@ -92,15 +126,21 @@ mod tests {
     fn distinguishes_sidecars_from_init_containers() {
         let mut cart = deployment(&["cart"]);
         assert_eq!(readings_if_multiple(&cart), []);
-        cart["spec"]["template"]["spec"]["initContainers"] =
-            json!([{"name": "migrate"}, {"name": "mesh", "restartPolicy": "Always", "resources": {"limits": {"memory": "64Mi"}}}]);
-        let roles: Vec<_> = readings_if_multiple(&cart).into_iter().map(|one| (one.name, one.role, one.memory_limit_bytes)).collect();
+        cart["spec"]["template"]["spec"]["initContainers"] = json!([{"name": "migrate"}, {"name": "mesh", "restartPolicy": "Always", "resources": {"limits": {"memory": "64Mi"}}}]);
+        let roles: Vec<_> = readings_if_multiple(&cart)
+            .into_iter()
+            .map(|one| (one.name, one.role, one.memory_limit_bytes))
+            .collect();
         assert_eq!(
             roles,
             [
                 ("cart".to_owned(), ContainerRole::Main, None),
                 ("migrate".to_owned(), ContainerRole::Init, None),
-                ("mesh".to_owned(), ContainerRole::Sidecar, Some(f64::from(64 << 20))),
+                (
+                    "mesh".to_owned(),
+                    ContainerRole::Sidecar,
+                    Some(f64::from(64 << 20))
+                ),
             ]
         );
     }

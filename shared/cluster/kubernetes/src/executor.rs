@@ -32,13 +32,20 @@ impl<O: Objects> Executor<O> {
     /// Creates an executor. `objects` must have write credentials.
     #[must_use]
     pub const fn new(objects: O) -> Self {
-        Self { objects, allowed_namespaces: Vec::new() }
+        Self {
+            objects,
+            allowed_namespaces: Vec::new(),
+        }
     }
 
-    /// Limits the executor to the namespaces that the credentials may read; an empty list means all.
+    /// Limits the executor to the namespaces that the credentials may read; an empty list means
+    /// all.
     #[must_use]
     pub fn within(self, allowed_namespaces: Vec<String>) -> Self {
-        Self { allowed_namespaces, ..self }
+        Self {
+            allowed_namespaces,
+            ..self
+        }
     }
 
     #[cfg(test)]
@@ -65,17 +72,30 @@ impl<O: Objects> Executor<O> {
         let service = &action.service;
         match &action.remediation {
             Remediation::Rollback { to_revision } => {
-                let sets = self.objects.list(Kind::ReplicaSet, Some(&service.namespace)).await?;
+                let sets = self
+                    .objects
+                    .list(Kind::ReplicaSet, Some(&service.namespace))
+                    .await?;
                 let deployment = reading.target.as_ref().unwrap_or(&Value::Null);
                 reading.template = revisions::template(deployment, &sets, *to_revision);
                 let existing = deployment.pointer("/spec/template").unwrap_or(&Value::Null);
                 if revisions::was_rolled_back(&sets, deployment, *to_revision) {
-                    return Err(refused(&plan::target(action), &format!("revision {to_revision} was replaced by an earlier rollback")));
-                }
-                if reading.template.as_ref().is_some_and(|template| revisions::is_equivalent(template, existing)) {
                     return Err(refused(
                         &plan::target(action),
-                        &format!("revision {to_revision} has the same pod template as the current revision"),
+                        &format!("revision {to_revision} was replaced by an earlier rollback"),
+                    ));
+                }
+                if reading
+                    .template
+                    .as_ref()
+                    .is_some_and(|template| revisions::is_equivalent(template, existing))
+                {
+                    return Err(refused(
+                        &plan::target(action),
+                        &format!(
+                            "revision {to_revision} has the same pod template as the current \
+                             revision"
+                        ),
                     ));
                 }
             }
@@ -85,8 +105,15 @@ impl<O: Objects> Executor<O> {
                 if let Some(why) = plan::unmanaged_reason(&deployment) {
                     return Err(refused(&at, why));
                 }
-                if reading.target.as_ref().is_some_and(|policy| stamp::token(policy).is_none()) {
-                    return Err(refused(&plan::target(action), "a policy of this name exists and was not created by Picket"));
+                if reading
+                    .target
+                    .as_ref()
+                    .is_some_and(|policy| stamp::token(policy).is_none())
+                {
+                    return Err(refused(
+                        &plan::target(action),
+                        "a policy of this name exists and was not created by Picket",
+                    ));
                 }
                 reading.pod_labels = deployment.pointer("/spec/selector/matchLabels").cloned();
             }
@@ -96,19 +123,31 @@ impl<O: Objects> Executor<O> {
     }
 
     /// Writes with one compare-and-set on the version in `reading`.
-    async fn write(&self, at: &ObjectRef, reading: &Reading, fields: &Fields, mode: Mode) -> PortResult<Value> {
+    async fn write(
+        &self,
+        at: &ObjectRef,
+        reading: &Reading,
+        fields: &Fields,
+        mode: Mode,
+    ) -> PortResult<Value> {
         let malformed = |why: String| refused(at, &why);
         match &reading.target {
             Some(target) => {
                 let mut patch = merge_patch(target, &with(target, fields).map_err(malformed)?);
-                patch["metadata"]["resourceVersion"] = target["metadata"]["resourceVersion"].clone();
-                // A fence may have given the target this same token. The merge patch would then omit it, but the write must contain it.
+                patch["metadata"]["resourceVersion"] =
+                    target["metadata"]["resourceVersion"].clone();
+                // A fence may have given the target this same token. The merge patch would then
+                // omit it, but the write must contain it.
                 if let Some(token) = fields.get(&stamp::annotation(stamp::FENCING_TOKEN)) {
                     patch["metadata"]["annotations"][stamp::FENCING_TOKEN] = token.clone();
                 }
                 self.objects.patch(at, &patch, mode).await
             }
-            None => self.objects.create(at, &with(&blank(at), fields).map_err(malformed)?, mode).await,
+            None => {
+                self.objects
+                    .create(at, &with(&blank(at), fields).map_err(malformed)?, mode)
+                    .await
+            }
         }
     }
 }
@@ -118,7 +157,10 @@ impl<O: Objects> Executor<O> {
     async fn read(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let action = work.action();
         let at = plan::target(action);
-        let mut reading = Reading { target: self.target(work, &at).await?, ..Reading::default() };
+        let mut reading = Reading {
+            target: self.target(work, &at).await?,
+            ..Reading::default()
+        };
         if let Some(why) = reading.target.as_ref().and_then(plan::unmanaged_reason) {
             return Err(refused(&at, why));
         }
@@ -126,39 +168,69 @@ impl<O: Objects> Executor<O> {
             self.read_related(action, &mut reading).await?;
         }
         let refuse = |why: String| refused(&at, &why);
-        let fields = plan::fields(work, &reading, &EntryId::from("dry-run"), Timestamp(0)).map_err(refuse)?;
+        let fields = plan::fields(work, &reading, &EntryId::from("dry-run"), Timestamp(0))
+            .map_err(refuse)?;
         if let (Work::Do { .. }, Some(target)) = (work, &reading.target) {
             let planned = with(target, &fields).map_err(refuse)?;
-            if let Some(why) = preconditions::violation(&self.objects, action, target, &planned).await? {
+            if let Some(why) =
+                preconditions::violation(&self.objects, action, target, &planned).await?
+            {
                 return Err(refuse(why));
             }
         }
-        let verb = if reading.target.is_some() { "patch" } else { "create" };
+        let verb = if reading.target.is_some() {
+            "patch"
+        } else {
+            "create"
+        };
         if !self.objects.may(verb, &at).await? {
             let why = format!("the actuator's credentials do not allow `{verb}`");
             return Err(PortError::missing_permission(describe(&at), why));
         }
         let token = reading.target.as_ref().and_then(stamp::token);
         let mut tried = fields.clone();
-        let lowest = token.unwrap_or_default().max(fences::namespace_fence(&self.objects, &at.namespace).await?);
-        // The dry run includes all annotations of the real write, because the object may have no room for them.
-        tried.extend(stamp::fields(&at, reading.target.as_ref(), work, &EntryId::from(LONG_ENTRY), lowest));
+        let lowest = token
+            .unwrap_or_default()
+            .max(fences::namespace_fence(&self.objects, &at.namespace).await?);
+        // The dry run includes all annotations of the real write, because the object may have no
+        // room for them.
+        tried.extend(stamp::fields(
+            &at,
+            reading.target.as_ref(),
+            work,
+            &EntryId::from(LONG_ENTRY),
+            lowest,
+        ));
         tried.extend(generation::placeholder_annotation(&at));
         let dry_run = self.write(&at, &reading, &tried, Mode::DryRun).await?;
-        // Compare the values as the server formats them, so that an equal quantity in another notation is no change.
+        // Compare the values as the server formats them, so that an equal quantity in another
+        // notation is no change.
         let after = values_at(&dry_run, fields.keys());
-        if reading.target.as_ref().is_some_and(|target| values_at(target, fields.keys()) == after) {
+        if reading
+            .target
+            .as_ref()
+            .is_some_and(|target| values_at(target, fields.keys()) == after)
+        {
             return Err(refused(&at, "already in the desired state"));
         }
-        reading.expected = after.into_iter().filter(|(pointer, _)| !plan::is_volatile(pointer)).collect();
+        reading.expected = after
+            .into_iter()
+            .filter(|(pointer, _)| !plan::is_volatile(pointer))
+            .collect();
         let content = serde_json::to_value(&reading).map_err(|e| refused(&at, &e.to_string()))?;
-        Ok(TargetSnapshot { resource_version: version(reading.target.as_ref()), object: at, token, content })
+        Ok(TargetSnapshot {
+            resource_version: version(reading.target.as_ref()),
+            object: at,
+            token,
+            content,
+        })
     }
 }
 
 impl<O: Objects> RemediationExecutor for Executor<O> {
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        // Controllers often update the status of an object. Nothing is claimed yet, so the executor can read everything again.
+        // Controllers often update the status of an object. Nothing is claimed yet, so the executor
+        // can read everything again.
         for _ in 1..READS_MAX {
             match self.read(work).await {
                 Err(PortError::Conflict { .. }) => {}
@@ -168,24 +240,61 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         self.read(work).await
     }
 
-    async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(
+        &self,
+        claimed: &ClaimedAction,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Receipt> {
         let (work, at) = (claimed.work(), &before.object);
         let reading = reading_of(work, before)?;
         // The API server would refuse this write too (I3). This check saves the request.
-        if before.token.is_some_and(|existing| existing > claimed.token()) {
+        if before
+            .token
+            .is_some_and(|existing| existing > claimed.token())
+        {
             return Err(refused(at, "it has accepted a higher fencing token"));
         }
-        let mut fields = plan::fields(work, &reading, claimed.entry(), now).map_err(|why| refused(at, &why))?;
+        let mut fields =
+            plan::fields(work, &reading, claimed.entry(), now).map_err(|why| refused(at, &why))?;
         let planned: Vec<String> = fields.keys().cloned().collect();
-        fields.extend(stamp::fields(at, reading.target.as_ref(), work, claimed.entry(), claimed.token()));
+        fields.extend(stamp::fields(
+            at,
+            reading.target.as_ref(),
+            work,
+            claimed.entry(),
+            claimed.token(),
+        ));
         let written = self.write(at, &reading, &fields, Mode::Commit).await?;
         let after = values_at(&written, &planned);
         let written = ownership::release(&self.objects, at, written).await;
-        history::event(&self.objects, work, claimed.entry(), claimed.token(), &written, now).await;
-        Ok(receipt(before, &reading, claimed.entry(), after, version(Some(&written)), now))
+        history::event(
+            &self.objects,
+            work,
+            claimed.entry(),
+            claimed.token(),
+            &written,
+            now,
+        )
+        .await;
+        Ok(receipt(
+            before,
+            &reading,
+            claimed.entry(),
+            after,
+            version(Some(&written)),
+            now,
+        ))
     }
 
-    async fn prove(&self, entry: &EntryId, token: FencingToken, work: &Work, before: &TargetSnapshot, now: Timestamp) -> PortResult<Proof> {
+    async fn prove(
+        &self,
+        entry: &EntryId,
+        token: FencingToken,
+        work: &Work,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Proof> {
         let at = &before.object;
         let reading = reading_of(work, before)?;
         let created = before.resource_version.is_empty();
@@ -201,7 +310,10 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                 if stamp::is_stamped_by(current, entry) {
                     return effect(entry, work, before, &reading, current, now);
                 }
-                // The first attempt fences the version that was read before the claim. If the object has a newer version, the write can no longer land. If only its status or fence has changed, the write has not landed earlier either, and the executor fences the current version.
+                // The first attempt fences the version that was read before the claim. If the
+                // object has a newer version, the write can no longer land. If only its status or
+                // fence has changed, the write has not landed earlier either, and the executor
+                // fences the current version.
                 if attempt > 0 {
                     if created
                         && stamp::token(current) >= Some(stamp::above(token, None))
@@ -209,7 +321,11 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                     {
                         return Ok(Proof::Absence); // An earlier proof has taken the name.
                     }
-                    if !reading.target.as_ref().is_some_and(|target| plan::unchanged_since(at, target, current)) {
+                    if !reading
+                        .target
+                        .as_ref()
+                        .is_some_and(|target| plan::unchanged_since(at, target, current))
+                    {
                         return Ok(Proof::Neither(format!(
                             "{} {}/{} has since been changed by another client",
                             at.kind, at.namespace, at.name
@@ -218,7 +334,10 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                     read = Some(current.clone());
                 }
             } else if !created {
-                return Ok(Proof::Neither(format!("{} {}/{} no longer exists", at.kind, at.namespace, at.name)));
+                return Ok(Proof::Neither(format!(
+                    "{} {}/{} no longer exists",
+                    at.kind, at.namespace, at.name
+                )));
             }
             let fence = stamp::above(token, read.as_ref().and_then(stamp::token)).max(floor);
             match fences::raise(&self.objects, at, read.as_ref(), fence).await {
@@ -239,13 +358,28 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
     }
 }
 
-fn effect(entry: &EntryId, work: &Work, before: &TargetSnapshot, reading: &Reading, current: &Value, now: Timestamp) -> PortResult<Proof> {
-    let fields = plan::fields(work, reading, entry, now).map_err(|why| refused(&before.object, &why))?;
-    // The receipt contains the values of the dry run, not the current ones. Another client may have changed them since, and an undo must
-    // detect that.
+fn effect(
+    entry: &EntryId,
+    work: &Work,
+    before: &TargetSnapshot,
+    reading: &Reading,
+    current: &Value,
+    now: Timestamp,
+) -> PortResult<Proof> {
+    let fields =
+        plan::fields(work, reading, entry, now).map_err(|why| refused(&before.object, &why))?;
+    // The receipt contains the values of the dry run, not the current ones. Another client may have
+    // changed them since, and an undo must detect that.
     let mut after = values_at(current, fields.keys());
     after.extend(reading.expected.clone());
-    Ok(Proof::Effect(receipt(before, reading, entry, after, version(Some(current)), now)))
+    Ok(Proof::Effect(receipt(
+        before,
+        reading,
+        entry,
+        after,
+        version(Some(current)),
+        now,
+    )))
 }
 
 fn receipt(
@@ -259,7 +393,10 @@ fn receipt(
     after.insert(stamp::annotation(stamp::ACTION_ID), json!(entry.as_str()));
     Receipt {
         object: before.object.clone(),
-        before: values_at(reading.target.as_ref().unwrap_or(&Value::Null), after.keys()),
+        before: values_at(
+            reading.target.as_ref().unwrap_or(&Value::Null),
+            after.keys(),
+        ),
         after,
         resource_version_before: before.resource_version.clone(),
         resource_version_after: version_after,
@@ -269,16 +406,26 @@ fn receipt(
 
 fn reading_of(work: &Work, before: &TargetSnapshot) -> PortResult<Reading> {
     if before.object != plan::target(work.action()) {
-        return Err(refused(&before.object, "this object is not the action's target"));
+        return Err(refused(
+            &before.object,
+            "this object is not the action's target",
+        ));
     }
     serde_json::from_value(before.content.clone()).map_err(|e| PortError::Damaged {
-        what: format!("the saved state of {}/{}", before.object.namespace, before.object.name),
+        what: format!(
+            "the saved state of {}/{}",
+            before.object.namespace, before.object.name
+        ),
         why: e.to_string(),
     })
 }
 
 pub(super) fn version(object: Option<&Value>) -> String {
-    object.and_then(|o| o.pointer("/metadata/resourceVersion")).and_then(Value::as_str).unwrap_or_default().to_owned()
+    object
+        .and_then(|o| o.pointer("/metadata/resourceVersion"))
+        .and_then(Value::as_str)
+        .unwrap_or_default()
+        .to_owned()
 }
 
 fn refused(at: &ObjectRef, why: &str) -> PortError {
@@ -290,7 +437,9 @@ fn describe(at: &ObjectRef) -> String {
 }
 
 pub(super) fn blank(at: &ObjectRef) -> Value {
-    let version = Kind::of(&at.kind).map(Kind::api_version).unwrap_or_default();
+    let version = Kind::of(&at.kind)
+        .map(Kind::api_version)
+        .unwrap_or_default();
     json!({"apiVersion": version, "kind": at.kind, "metadata": {"name": at.name, "namespace": at.namespace}})
 }
 
@@ -321,9 +470,16 @@ mod tests {
         async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
             if mode == Mode::Commit {
                 self.patches.lock().unwrap().push(patch.clone());
-            } else if self.busy.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
+            } else if self
+                .busy
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+                    left.checked_sub(1)
+                })
+                .is_ok()
+            {
                 let mut changing = self.objects.get(at).await?;
-                changing["status"]["observedGeneration"] = changing["metadata"]["resourceVersion"].clone();
+                changing["status"]["observedGeneration"] =
+                    changing["metadata"]["resourceVersion"].clone();
                 self.objects.put(changing);
             }
             self.objects.patch(at, patch, mode).await
@@ -340,15 +496,27 @@ mod tests {
     }
 
     fn recording(busy: usize) -> RecordingObjects {
-        let recording = RecordingObjects { objects: InMemoryObjects::default(), patches: Mutex::default(), busy: busy.into() };
+        let recording = RecordingObjects {
+            objects: InMemoryObjects::default(),
+            patches: Mutex::default(),
+            busy: busy.into(),
+        };
         recording.objects.put(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"},
             "spec": {"replicas": 3}}));
         recording
     }
 
     fn scale() -> Work {
-        let remediation = Remediation::Scale { replicas: 5, from: 3 };
-        Work::Do { action: Action { service: ServiceId::new("east", "shop", "cart"), remediation } }
+        let remediation = Remediation::Scale {
+            replicas: 5,
+            from: 3,
+        };
+        Work::Do {
+            action: Action {
+                service: ServiceId::new("east", "shop", "cart"),
+                remediation,
+            },
+        }
     }
 
     #[tokio::test]
@@ -366,8 +534,14 @@ mod tests {
         let executor = Executor::new(&recording);
         executor.fence(&work, FencingToken(8)).await.unwrap();
         let before = executor.prepare(&work).await.unwrap();
-        executor.execute(&claimed("act-1", &work, 8), &before, NOW).await.unwrap();
+        executor
+            .execute(&claimed("act-1", &work, 8), &before, NOW)
+            .await
+            .unwrap();
         let patches = recording.patches.lock().unwrap();
-        assert_eq!(patches.last().unwrap()["metadata"]["annotations"][stamp::FENCING_TOKEN], "8");
+        assert_eq!(
+            patches.last().unwrap()["metadata"]["annotations"][stamp::FENCING_TOKEN],
+            "8"
+        );
     }
 }

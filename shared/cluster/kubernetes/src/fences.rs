@@ -1,8 +1,10 @@
-//! Raises fences on single targets and on the namespaces in which actions may write (docs/protocol.md, "STOP").
+//! Raises fences on single targets and on the namespaces in which actions may write
+//! (docs/protocol.md, "STOP").
 //!
-//! A fence on a target changes its version, so a write that depends on the earlier version can no longer land. This needs no support from
-//! the server. A fence on a namespace stops writes that this process does not know about. It needs the admission policy, which compares
-//! each write with the fence.
+//! A fence on a target changes its version, so a write that depends on the earlier version can no
+//! longer land. This needs no support from the server. A fence on a namespace stops writes that
+//! this process does not know about. It needs the admission policy, which compares each write with
+//! the fence.
 
 use super::executor::{blank, version};
 use super::objects::{Kind, Mode, Objects};
@@ -21,10 +23,16 @@ pub(super) const ATTEMPTS_MAX: usize = 5;
 const ANY: &str = "any";
 
 /// Raises the fence on the version that was read, and changes nothing else.
-pub(super) async fn raise<O: Objects>(objects: &O, at: &ObjectRef, existing: Option<&Value>, fence: FencingToken) -> PortResult<()> {
+pub(super) async fn raise<O: Objects>(
+    objects: &O,
+    at: &ObjectRef,
+    existing: Option<&Value>,
+    fence: FencingToken,
+) -> PortResult<()> {
     let mut annotations = json!({ stamp::FENCING_TOKEN: fence.to_string() });
     let Some(existing) = existing else {
-        // The target does not exist. A policy without effect takes its name, so that a delayed create fails.
+        // The target does not exist. A policy without effect takes its name, so that a delayed
+        // create fails.
         let mut inert = blank(at);
         inert["metadata"]["annotations"] = annotations;
         inert["spec"] = quarantine::lifted_spec();
@@ -38,20 +46,43 @@ pub(super) async fn raise<O: Objects>(objects: &O, at: &ObjectRef, existing: Opt
 }
 
 /// Returns the fence of a namespace: the lowest token that a write in it may have.
-pub(super) async fn namespace_fence<O: Objects>(objects: &O, namespace: &str) -> PortResult<FencingToken> {
-    Ok(get_optional(objects, &Kind::namespace(namespace)).await?.as_ref().and_then(stamp::token).unwrap_or_default())
+pub(super) async fn namespace_fence<O: Objects>(
+    objects: &O,
+    namespace: &str,
+) -> PortResult<FencingToken> {
+    Ok(get_optional(objects, &Kind::namespace(namespace))
+        .await?
+        .as_ref()
+        .and_then(stamp::token)
+        .unwrap_or_default())
 }
 
-/// Raises the fence of an action's target to `token` or above, whatever the current version of the target is.
-pub(super) async fn fence_target<O: Objects>(objects: &O, action: &Action, token: FencingToken) -> PortResult<()> {
+/// Raises the fence of an action's target to `token` or above, whatever the current version of the
+/// target is.
+pub(super) async fn fence_target<O: Objects>(
+    objects: &O,
+    action: &Action,
+    token: FencingToken,
+) -> PortResult<()> {
     let at = plan::target(action);
     let fence = token.max(namespace_fence(objects, &at.namespace).await?);
-    raise_until_confirmed(objects, &at, fence, matches!(action.remediation, Remediation::Quarantine)).await
+    raise_until_confirmed(
+        objects,
+        &at,
+        fence,
+        matches!(action.remediation, Remediation::Quarantine),
+    )
+    .await
 }
 
-/// Raises the fence of every namespace with a Deployment that Picket may change, and checks that the server enforces it. `allowed_namespaces` contains
-/// the namespaces that the credentials may read; empty for all.
-pub(super) async fn fence_namespaces<O: Objects>(objects: &O, allowed_namespaces: &[String], token: FencingToken) -> PortResult<()> {
+/// Raises the fence of every namespace with a Deployment that Picket may change, and checks that
+/// the server enforces it. `allowed_namespaces` contains the namespaces that the credentials may
+/// read; empty for all.
+pub(super) async fn fence_namespaces<O: Objects>(
+    objects: &O,
+    allowed_namespaces: &[String],
+    token: FencingToken,
+) -> PortResult<()> {
     let mut deployments = Vec::new();
     if allowed_namespaces.is_empty() {
         deployments = objects.list(Kind::Deployment, None).await?;
@@ -59,10 +90,15 @@ pub(super) async fn fence_namespaces<O: Objects>(objects: &O, allowed_namespaces
     for place in allowed_namespaces {
         deployments.extend(objects.list(Kind::Deployment, Some(place)).await?);
     }
-    let touched = deployments.iter().filter(|deployment| plan::unmanaged_reason(deployment).is_none());
+    let touched = deployments
+        .iter()
+        .filter(|deployment| plan::unmanaged_reason(deployment).is_none());
     let mut namespaces: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
     for deployment in touched {
-        if let Some(namespace) = deployment.pointer("/metadata/namespace").and_then(Value::as_str) {
+        if let Some(namespace) = deployment
+            .pointer("/metadata/namespace")
+            .and_then(Value::as_str)
+        {
             namespaces.entry(namespace).or_default().push(deployment);
         }
     }
@@ -70,10 +106,11 @@ pub(super) async fn fence_namespaces<O: Objects>(objects: &O, allowed_namespaces
     for (name, deployments) in &namespaces {
         match raise_until_confirmed(objects, &Kind::namespace(name), token, false).await {
             Ok(()) => raised.push((*name, deployments)),
-            // Without write permissions in a namespace, no write can be in progress there, and no fence is needed.
+            // Without write permissions in a namespace, no write can be in progress there, and no
+            // fence is needed.
             Err(PortError::Refused { .. }) if !may_write_in(objects, name, deployments).await? => {}
-            // A namespace that refuses its fence does not stop the others from getting theirs. The error names the namespace, and the STOP
-            // stays unconfirmed until the fence is set.
+            // A namespace that refuses its fence does not stop the others from getting theirs. The
+            // error names the namespace, and the STOP stays unconfirmed until the fence is set.
             Err(error @ PortError::Refused { .. }) => missing = missing.or(Some(error)),
             Err(error) => return Err(error),
         }
@@ -84,28 +121,43 @@ pub(super) async fn fence_namespaces<O: Objects>(objects: &O, allowed_namespaces
     missing.map_or(Ok(()), Err)
 }
 
-/// Returns whether the credentials may write in a namespace. Permissions can be limited to named objects, so each Deployment is checked
-/// too.
-async fn may_write_in<O: Objects>(objects: &O, namespace: &str, deployments: &[&Value]) -> PortResult<bool> {
+/// Returns whether the credentials may write in a namespace. Permissions can be limited to named
+/// objects, so each Deployment is checked too.
+async fn may_write_in<O: Objects>(
+    objects: &O,
+    namespace: &str,
+    deployments: &[&Value],
+) -> PortResult<bool> {
     for (verb, kind) in plan::WRITES {
         if objects.may(verb, &kind.named(namespace, ANY)).await? {
             return Ok(true);
         }
     }
-    for name in deployments.iter().filter_map(|deployment| deployment.pointer("/metadata/name")?.as_str()) {
-        if objects.may("patch", &Kind::Deployment.named(namespace, name)).await? {
+    for name in deployments
+        .iter()
+        .filter_map(|deployment| deployment.pointer("/metadata/name")?.as_str())
+    {
+        if objects
+            .may("patch", &Kind::Deployment.named(namespace, name))
+            .await?
+        {
             return Ok(true);
         }
     }
     Ok(false)
 }
 
-/// Checks with a dry run that the server refuses a token below the fence. The server reads the fence from a cache and may accept lower
-/// tokens for a moment.
-async fn verify_enforced<O: Objects>(objects: &O, namespace: &str, deployments: &[&Value], token: FencingToken) -> PortResult<()> {
+/// Checks with a dry run that the server refuses a token below the fence. The server reads the
+/// fence from a cache and may accept lower tokens for a moment.
+async fn verify_enforced<O: Objects>(
+    objects: &O,
+    namespace: &str,
+    deployments: &[&Value],
+    token: FencingToken,
+) -> PortResult<()> {
     let lower = FencingToken(token.0.saturating_sub(1));
-    // A Deployment with a higher token of its own would refuse the dry run for that reason. If all Deployments have one, each is already
-    // fenced.
+    // A Deployment with a higher token of its own would refuse the dry run for that reason. If all
+    // Deployments have one, each is already fenced.
     let Some(name) = deployments
         .iter()
         .filter(|deployment| stamp::token(deployment).is_none_or(|existing| existing <= lower))
@@ -119,15 +171,27 @@ async fn verify_enforced<O: Objects>(objects: &O, namespace: &str, deployments: 
     }
     if is_refused(objects, &at, Value::Null).await? {
         let what = format!("the fence of namespace {namespace}");
-        return Err(PortError::Unavailable { what, why: format!("the API server still accepts token {lower}") });
+        return Err(PortError::Unavailable {
+            what,
+            why: format!("the API server still accepts token {lower}"),
+        });
     }
-    // The server accepts a write without a token, so it enforces no tokens. Only the claim and the actuator's own check remain.
-    tracing::warn!(namespace, "the API server enforces no fencing tokens: is deploy/kubernetes/admission.yaml installed?");
+    // The server accepts a write without a token, so it enforces no tokens. Only the claim and the
+    // actuator's own check remain.
+    tracing::warn!(
+        namespace,
+        "the API server enforces no fencing tokens: is deploy/kubernetes/admission.yaml installed?"
+    );
     Ok(())
 }
 
-/// Returns whether the server refuses a write with this token. An object that no longer exists counts as a refusal.
-pub(super) async fn is_refused<O: Objects>(objects: &O, at: &ObjectRef, token: Value) -> PortResult<bool> {
+/// Returns whether the server refuses a write with this token. An object that no longer exists
+/// counts as a refusal.
+pub(super) async fn is_refused<O: Objects>(
+    objects: &O,
+    at: &ObjectRef,
+    token: Value,
+) -> PortResult<bool> {
     let patch = json!({"metadata": {"annotations": { stamp::FENCING_TOKEN: token }}});
     match objects.patch(at, &patch, Mode::DryRun).await {
         Ok(_) => Ok(false),
@@ -136,11 +200,22 @@ pub(super) async fn is_refused<O: Objects>(objects: &O, at: &ObjectRef, token: V
     }
 }
 
-/// Repeats the write until a read shows the fence. A target that does not exist needs no fence unless the action `creates` it.
-async fn raise_until_confirmed<O: Objects>(objects: &O, at: &ObjectRef, fence: FencingToken, creates: bool) -> PortResult<()> {
+/// Repeats the write until a read shows the fence. A target that does not exist needs no fence
+/// unless the action `creates` it.
+async fn raise_until_confirmed<O: Objects>(
+    objects: &O,
+    at: &ObjectRef,
+    fence: FencingToken,
+    creates: bool,
+) -> PortResult<()> {
     for _ in 0..ATTEMPTS_MAX {
         let current = get_optional(objects, at).await?;
-        if current.is_none() && !creates || current.as_ref().and_then(stamp::token).is_some_and(|existing| existing >= fence) {
+        if current.is_none() && !creates
+            || current
+                .as_ref()
+                .and_then(stamp::token)
+                .is_some_and(|existing| existing >= fence)
+        {
             return Ok(());
         }
         match raise(objects, at, current.as_ref(), fence).await {
@@ -178,7 +253,8 @@ mod tests {
     /// A server whose policies see changed namespace annotations late, or that has no policies.
     struct Server {
         objects: InMemoryObjects,
-        /// The number of dry runs that the server accepts before the policies see the current annotations.
+        /// The number of dry runs that the server accepts before the policies see the current
+        /// annotations.
         late: AtomicUsize,
         policies: bool,
         /// The only kind, and optionally the only name, that the credentials may write.
@@ -191,7 +267,9 @@ mod tests {
 
     impl Server {
         fn allows(&self, at: &ObjectRef) -> bool {
-            self.only.is_none_or(|(kind, name)| kind.as_str() == at.kind && name.is_none_or(|name| name == at.name))
+            self.only.is_none_or(|(kind, name)| {
+                kind.as_str() == at.kind && name.is_none_or(|name| name == at.name)
+            })
         }
     }
 
@@ -206,7 +284,11 @@ mod tests {
             self.objects.list(kind, namespace).await
         }
         async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
-            if !self.allows(at) || self.closed.is_some_and(|closed| *at == Kind::namespace(closed)) {
+            if !self.allows(at)
+                || self
+                    .closed
+                    .is_some_and(|closed| *at == Kind::namespace(closed))
+            {
                 return Err(PortError::refused(at.kind.clone(), "is forbidden"));
             }
             let has_token = !patch["metadata"]["annotations"][stamp::FENCING_TOKEN].is_null();
@@ -214,7 +296,11 @@ mod tests {
             if late {
                 self.late.fetch_sub(1, Ordering::Relaxed);
             }
-            if mode == Mode::DryRun && (late || !self.policies) { Ok(Value::Null) } else { self.objects.patch(at, patch, mode).await }
+            if mode == Mode::DryRun && (late || !self.policies) {
+                Ok(Value::Null)
+            } else {
+                self.objects.patch(at, patch, mode).await
+            }
         }
         async fn create(&self, at: &ObjectRef, object: &Value, mode: Mode) -> PortResult<Value> {
             self.objects.create(at, object, mode).await
@@ -227,11 +313,22 @@ mod tests {
         }
     }
 
-    fn server(late: usize, policies: bool, only: Option<(Kind, Option<&'static str>)>) -> Executor<Server> {
+    fn server(
+        late: usize,
+        policies: bool,
+        only: Option<(Kind, Option<&'static str>)>,
+    ) -> Executor<Server> {
         let objects = InMemoryObjects::default();
         objects.put(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}));
         objects.put(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"}, "spec": {}}));
-        Executor::new(Server { objects, late: late.into(), policies, only, closed: None, bound_to: None })
+        Executor::new(Server {
+            objects,
+            late: late.into(),
+            policies,
+            only,
+            closed: None,
+            bound_to: None,
+        })
     }
 
     #[tokio::test]
@@ -239,45 +336,90 @@ mod tests {
         let server = server(2, true, None);
         for _ in 0..2 {
             let answer = server.fence_all(FencingToken(9)).await;
-            assert!(matches!(&answer, Err(PortError::Unavailable { why, .. }) if why.contains("token 8")), "{answer:?}");
+            assert!(
+                matches!(&answer, Err(PortError::Unavailable { why, .. }) if why.contains("token 8")),
+                "{answer:?}"
+            );
         }
         server.fence_all(FencingToken(9)).await.unwrap();
     }
 
     #[tokio::test]
     async fn missing_policies_do_not_block_stop() {
-        server(0, false, None).fence_all(FencingToken(9)).await.unwrap();
+        server(0, false, None)
+            .fence_all(FencingToken(9))
+            .await
+            .unwrap();
     }
 
     #[tokio::test]
     async fn fences_other_namespaces_when_one_refuses() {
-        let executor = Executor::new(Server { closed: Some("closed"), ..server(0, true, None).into_objects() });
+        let executor = Executor::new(Server {
+            closed: Some("closed"),
+            ..server(0, true, None).into_objects()
+        });
         let objects = &executor.objects().objects;
-        objects.put(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "closed"}}));
+        objects
+            .put(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "closed"}}));
         objects
             .put(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "node", "namespace": "closed"}, "spec": {}}));
         let answer = executor.fence_all(FencingToken(9)).await;
-        assert!(matches!(&answer, Err(PortError::Refused { .. })), "{answer:?}");
-        assert_eq!(stamp::token(&objects.read(&Kind::namespace("shop")).unwrap()), Some(FencingToken(9)));
+        assert!(
+            matches!(&answer, Err(PortError::Refused { .. })),
+            "{answer:?}"
+        );
+        assert_eq!(
+            stamp::token(&objects.read(&Kind::namespace("shop")).unwrap()),
+            Some(FencingToken(9))
+        );
     }
 
     #[tokio::test]
     async fn namespaced_actuator_confirms_stop() {
-        let bound = || Executor::new(Server { bound_to: Some("shop"), ..server(0, true, None).into_objects() });
-        assert!(matches!(bound().fence_all(FencingToken(9)).await, Err(PortError::Refused { .. })), "it may not list all");
+        let bound = || {
+            Executor::new(Server {
+                bound_to: Some("shop"),
+                ..server(0, true, None).into_objects()
+            })
+        };
+        assert!(
+            matches!(
+                bound().fence_all(FencingToken(9)).await,
+                Err(PortError::Refused { .. })
+            ),
+            "it may not list all"
+        );
         let executor = bound().within(vec!["shop".into()]);
         executor.fence_all(FencingToken(9)).await.unwrap();
-        assert_eq!(stamp::token(&executor.objects().objects.read(&Kind::namespace("shop")).unwrap()), Some(FencingToken(9)));
+        assert_eq!(
+            stamp::token(
+                &executor
+                    .objects()
+                    .objects
+                    .read(&Kind::namespace("shop"))
+                    .unwrap()
+            ),
+            Some(FencingToken(9))
+        );
     }
 
     #[tokio::test]
     async fn needs_no_fence_without_write_permission() {
         let rights = |kind, name| server(0, true, Some((kind, name)));
-        rights(Kind::Pod, None).fence_all(FencingToken(9)).await.unwrap();
-        rights(Kind::Deployment, Some("pay")).fence_all(FencingToken(9)).await.unwrap();
+        rights(Kind::Pod, None)
+            .fence_all(FencingToken(9))
+            .await
+            .unwrap();
+        rights(Kind::Deployment, Some("pay"))
+            .fence_all(FencingToken(9))
+            .await
+            .unwrap();
         for (kind, name) in [(Kind::Secret, None), (Kind::Deployment, Some("cart"))] {
             let answer = rights(kind, name).fence_all(FencingToken(9)).await;
-            assert!(matches!(&answer, Err(PortError::Refused { what, .. }) if what == "Namespace"), "{answer:?}: {kind:?} may be written");
+            assert!(
+                matches!(&answer, Err(PortError::Refused { what, .. }) if what == "Namespace"),
+                "{answer:?}: {kind:?} may be written"
+            );
         }
     }
 }

@@ -15,8 +15,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// The requested length of a watch. A quiet cluster may send nothing for hours, not even bookmarks, so the end of the watch proves that the
-/// server is alive. The next watch continues from there.
+/// The requested length of a watch. A quiet cluster may send nothing for hours, not even bookmarks,
+/// so the end of the watch proves that the server is alive. The next watch continues from there.
 const WATCH_DURATION: Duration = Duration::from_secs(60);
 /// The maximum length of the first watch after a failure.
 const PROBE_WATCH_DURATION: Duration = Duration::from_secs(10);
@@ -24,9 +24,13 @@ const PROBE_WATCH_DURATION: Duration = Duration::from_secs(10);
 const WATCH_END_GRACE: Duration = Duration::from_secs(3);
 /// The time between two lists if watches are not allowed.
 const LIST_INTERVAL: Duration = Duration::from_secs(30);
-/// The time between two attempts if the credentials do not allow a kind. An administrator may grant the permission meanwhile.
+/// The time between two attempts if the credentials do not allow a kind. An administrator may grant
+/// the permission meanwhile.
 const ACCESS_RETRY_INTERVAL: Duration = Duration::from_secs(120);
-const BACKOFF: Backoff = Backoff { first_ms: 500, max_ms: 30_000 };
+const BACKOFF: Backoff = Backoff {
+    first_ms: 500,
+    max_ms: 30_000,
+};
 
 /// Follows the objects of one cluster, in some namespaces or in all.
 #[derive(Clone)]
@@ -53,7 +57,12 @@ impl Follower {
     /// Creates a follower for these namespaces, or for all if the list is empty.
     #[must_use]
     pub const fn new(objects: ApiObjects, namespaces: Vec<String>) -> Self {
-        Self { objects, namespaces, watch_duration: WATCH_DURATION, idle_timeout: WATCH_DURATION.saturating_add(WATCH_END_GRACE) }
+        Self {
+            objects,
+            namespaces,
+            watch_duration: WATCH_DURATION,
+            idle_timeout: WATCH_DURATION.saturating_add(WATCH_END_GRACE),
+        }
     }
 
     /// Sets the length of the watches. A dead watch is detected soon after this time.
@@ -84,7 +93,11 @@ impl Follower {
     }
 
     fn allowed_namespaces(&self, kind: Kind) -> Vec<Option<String>> {
-        if self.namespaces.is_empty() || !kind.is_namespaced() { vec![None] } else { self.namespaces.iter().cloned().map(Some).collect() }
+        if self.namespaces.is_empty() || !kind.is_namespaced() {
+            vec![None]
+        } else {
+            self.namespaces.iter().cloned().map(Some).collect()
+        }
     }
 }
 
@@ -107,7 +120,8 @@ impl KindWatcher {
         }
     }
 
-    /// Lists the kind and then watches it until the list must be repeated. Returns the pause before that.
+    /// Lists the kind and then watches it until the list must be repeated. Returns the pause before
+    /// that.
     async fn list_and_watch(&self, failures: &mut u32) -> Result<Duration, WatchEnd> {
         let version = match self.list().await? {
             Ok(version) => version,
@@ -126,21 +140,43 @@ impl KindWatcher {
     }
 
     async fn send(&self, update: Update) -> Result<(), WatchEnd> {
-        self.updates.send(update).await.map_err(|_| WatchEnd::ReceiverClosed)
+        self.updates
+            .send(update)
+            .await
+            .map_err(|_| WatchEnd::ReceiverClosed)
     }
 
     async fn report_current(&self, as_of: Instant) -> Result<(), WatchEnd> {
-        self.send(Update::Current { kind: self.kind, namespace: self.namespace.clone(), as_of: as_of.into_std() }).await
+        self.send(Update::Current {
+            kind: self.kind,
+            namespace: self.namespace.clone(),
+            as_of: as_of.into_std(),
+        })
+        .await
     }
 
     async fn report_access(&self, access: Access) -> Result<(), WatchEnd> {
-        self.send(Update::Access { kind: self.kind, namespace: self.namespace.clone(), access }).await
+        self.send(Update::Access {
+            kind: self.kind,
+            namespace: self.namespace.clone(),
+            access,
+        })
+        .await
     }
 
-    async fn handle_list_error(&self, error: &PortError, failures: &mut u32) -> Result<Duration, WatchEnd> {
+    async fn handle_list_error(
+        &self,
+        error: &PortError,
+        failures: &mut u32,
+    ) -> Result<Duration, WatchEnd> {
         match error {
             PortError::NotFound { .. } => {
-                self.send(Update::EndOfList { kind: self.kind, namespace: self.namespace.clone(), listed: BTreeSet::new() }).await?;
+                self.send(Update::EndOfList {
+                    kind: self.kind,
+                    namespace: self.namespace.clone(),
+                    listed: BTreeSet::new(),
+                })
+                .await?;
                 self.report_access(Access::NotServed).await?;
                 Ok(ACCESS_RETRY_INTERVAL)
             }
@@ -149,7 +185,10 @@ impl KindWatcher {
                 Ok(ACCESS_RETRY_INTERVAL)
             }
             _ => {
-                self.report_access(Access::Lost { why: error.to_string() }).await?;
+                self.report_access(Access::Lost {
+                    why: error.to_string(),
+                })
+                .await?;
                 Ok(next_backoff(failures))
             }
         }
@@ -161,14 +200,31 @@ impl KindWatcher {
         let mut next = None;
         let begun = Instant::now();
         loop {
-            let Page { items, version, next: more } = match self.objects.page(self.kind, self.namespace.as_deref(), next.as_deref()).await {
+            let Page {
+                items,
+                version,
+                next: more,
+            } = match self
+                .objects
+                .page(self.kind, self.namespace.as_deref(), next.as_deref())
+                .await
+            {
                 Ok(page) => page,
                 Err(error) => return Ok(Err(error)),
             };
             listed.extend(items.iter().filter_map(key_of));
-            self.send(Update::Put { kind: self.kind, objects: items }).await?;
+            self.send(Update::Put {
+                kind: self.kind,
+                objects: items,
+            })
+            .await?;
             if more.is_none() {
-                self.send(Update::EndOfList { kind: self.kind, namespace: self.namespace.clone(), listed }).await?;
+                self.send(Update::EndOfList {
+                    kind: self.kind,
+                    namespace: self.namespace.clone(),
+                    listed,
+                })
+                .await?;
                 self.report_current(begun).await?;
                 return Ok(Ok(version));
             }
@@ -180,12 +236,32 @@ impl KindWatcher {
         let mut failures = 0;
         loop {
             // After a failure, a shorter watch shows soon whether the server responds again.
-            let watch_duration = if failures > 0 { self.watch_duration.min(PROBE_WATCH_DURATION) } else { self.watch_duration };
+            let watch_duration = if failures > 0 {
+                self.watch_duration.min(PROBE_WATCH_DURATION)
+            } else {
+                self.watch_duration
+            };
             let requested_at = Instant::now();
-            let why = match self.objects.watch(self.kind, self.namespace.as_deref(), &version, watch_duration).await {
-                Ok(events) => match self.process_events(events, &mut version, &mut failures).await {
-                    // The server ended the watch after `watch_duration`, but this information may have arrived later.
-                    Ok(None) => match self.report_current(Instant::now().min(requested_at + watch_duration)).await {
+            let why = match self
+                .objects
+                .watch(
+                    self.kind,
+                    self.namespace.as_deref(),
+                    &version,
+                    watch_duration,
+                )
+                .await
+            {
+                Ok(events) => match self
+                    .process_events(events, &mut version, &mut failures)
+                    .await
+                {
+                    // The server ended the watch after `watch_duration`, but this information may
+                    // have arrived later.
+                    Ok(None) => match self
+                        .report_current(Instant::now().min(requested_at + watch_duration))
+                        .await
+                    {
                         Ok(()) => None,
                         Err(ended) => return ended,
                     },
@@ -193,7 +269,9 @@ impl KindWatcher {
                     Err(ended) => return ended,
                 },
                 Err(RequestError::Status { code: 410, .. }) => return WatchEnd::Expired,
-                Err(RequestError::Status { code: 403 | 405, .. }) => return WatchEnd::NotAllowed,
+                Err(RequestError::Status {
+                    code: 403 | 405, ..
+                }) => return WatchEnd::NotAllowed,
                 Err(error) => Some(error.to_string()),
             };
             // A watch that the server ended as planned is no failure.
@@ -205,8 +283,8 @@ impl KindWatcher {
         }
     }
 
-    /// Reports the watch as restored at its first sign of life after a failure. An accepted request alone does not prove that the server
-    /// responds.
+    /// Reports the watch as restored at its first sign of life after a failure. An accepted request
+    /// alone does not prove that the server responds.
     async fn report_recovery(&self, failures: &mut u32) -> Result<(), WatchEnd> {
         if std::mem::take(failures) > 0 {
             self.report_access(Access::Watched).await?;
@@ -223,7 +301,13 @@ impl KindWatcher {
     ) -> Result<Option<String>, WatchEnd> {
         loop {
             let event = match tokio::time::timeout(self.idle_timeout, events.next()).await {
-                Err(_) => return Ok(Some(format!("the watch of {} was silent for {} s", self.kind.plural(), self.idle_timeout.as_secs()))),
+                Err(_) => {
+                    return Ok(Some(format!(
+                        "the watch of {} was silent for {} s",
+                        self.kind.plural(),
+                        self.idle_timeout.as_secs()
+                    )));
+                }
                 Ok(None) => {
                     self.report_recovery(failures).await?;
                     return Ok(None);
@@ -237,12 +321,20 @@ impl KindWatcher {
             match event {
                 WatchEvent::Added(object) | WatchEvent::Modified(object) => {
                     advance(version, &object);
-                    self.send(Update::Put { kind: self.kind, objects: vec![object] }).await?;
+                    self.send(Update::Put {
+                        kind: self.kind,
+                        objects: vec![object],
+                    })
+                    .await?;
                 }
                 WatchEvent::Deleted(object) => {
                     advance(version, &object);
                     if let Some(key) = key_of(&object) {
-                        self.send(Update::Removed { kind: self.kind, key }).await?;
+                        self.send(Update::Removed {
+                            kind: self.kind,
+                            key,
+                        })
+                        .await?;
                     }
                 }
                 WatchEvent::Bookmark(bookmark) => *version = bookmark.metadata.resource_version,
@@ -254,7 +346,10 @@ impl KindWatcher {
 }
 
 fn advance(version: &mut String, object: &Value) {
-    if let Some(newer) = object.pointer("/metadata/resourceVersion").and_then(Value::as_str) {
+    if let Some(newer) = object
+        .pointer("/metadata/resourceVersion")
+        .and_then(Value::as_str)
+    {
         newer.clone_into(version);
     }
 }

@@ -1,4 +1,5 @@
-//! Tests the follower against the simulated API server, whose answers match those recorded from a real one.
+//! Tests the follower against the simulated API server, whose answers match those recorded from a
+//! real one.
 
 use super::*;
 use crate::client_from_router;
@@ -25,67 +26,118 @@ fn pod(name: &str) -> Value {
 }
 
 impl Lab {
-    fn new(token: &str, idle_timeout: Duration, prepare: impl FnOnce(&mut SimCluster, &ApiFaults)) -> Self {
-        let (mut cluster, trouble) = (SimCluster::new("east", 1, Timestamp(0), SimParameters::default()), ApiFaults::default());
+    fn new(
+        token: &str,
+        idle_timeout: Duration,
+        prepare: impl FnOnce(&mut SimCluster, &ApiFaults),
+    ) -> Self {
+        let (mut cluster, trouble) = (
+            SimCluster::new("east", 1, Timestamp(0), SimParameters::default()),
+            ApiFaults::default(),
+        );
         prepare(&mut cluster, &trouble);
         let cluster = Arc::new(Mutex::new(cluster));
-        let tokens = ApiTokens { read: "reads".into(), write: "writes".into() };
+        let tokens = ApiTokens {
+            read: "reads".into(),
+            write: "writes".into(),
+        };
         let router = router_with_faults(cluster.clone(), tokens, "admin".into(), trouble.clone());
-        let follower =
-            Follower { idle_timeout, ..Follower::new(ApiObjects::new(client_from_router(router, token), TIMEOUT_MS), Vec::new()) };
+        let follower = Follower {
+            idle_timeout,
+            ..Follower::new(
+                ApiObjects::new(client_from_router(router, token), TIMEOUT_MS),
+                Vec::new(),
+            )
+        };
         let (sender, updates) = mpsc::channel(8);
         // The roles of observers do not allow reading secrets.
         let kinds: Vec<Kind> = Inventory::KINDS.into_iter().chain([Kind::Secret]).collect();
         let tasks = follower.start(&kinds, &sender);
-        Self { cluster, trouble, updates, view: View::default(), _tasks: tasks }
+        Self {
+            cluster,
+            trouble,
+            updates,
+            view: View::default(),
+            _tasks: tasks,
+        }
     }
 
     /// Processes updates until the condition holds for the view.
     async fn until(&mut self, what: &str, holds: impl Fn(&View) -> bool) {
         let wait = async {
             while !holds(&self.view) {
-                self.view.take(self.updates.recv().await.expect("the follower is running"));
+                self.view
+                    .take(self.updates.recv().await.expect("the follower is running"));
             }
         };
-        tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap_or_else(|_| panic!("timed out: {what}"));
+        tokio::time::timeout(Duration::from_secs(60), wait)
+            .await
+            .unwrap_or_else(|_| panic!("timed out: {what}"));
     }
 
     fn create(&self, name: &str) {
-        self.cluster.lock().unwrap().store.create(pod(name)).unwrap();
+        self.cluster
+            .lock()
+            .unwrap()
+            .store
+            .create(pod(name))
+            .unwrap();
     }
 }
 
 /// Returns the number of pods of the namespace `lab` in the view.
 fn pods(view: &View) -> usize {
-    view.inventory.workloads().iter().filter(|workload| workload.workload.namespace == "lab").count()
+    view.inventory
+        .workloads()
+        .iter()
+        .filter(|workload| workload.workload.namespace == "lab")
+        .count()
 }
 
 fn prepare(count: usize) -> impl FnOnce(&mut SimCluster, &ApiFaults) {
-    move |cluster, _| (0..count).for_each(|index| drop(cluster.store.create(pod(&format!("pod-{index}")))))
+    move |cluster, _| {
+        (0..count).for_each(|index| drop(cluster.store.create(pod(&format!("pod-{index}")))))
+    }
 }
 
 #[tokio::test]
 async fn lists_all_pages_then_watches() {
     let mut lab = Lab::new("admin", WATCH_DURATION, prepare(1100));
-    lab.until("everything is read", |view| view.is_complete(&Inventory::KINDS, 0)).await;
+    lab.until("everything is read", |view| {
+        view.is_complete(&Inventory::KINDS, 0)
+    })
+    .await;
     assert_eq!(pods(&lab.view), 1100);
     lab.create("new");
-    lab.until("the new pod is seen", |view| pods(view) == 1101).await;
+    lab.until("the new pod is seen", |view| pods(view) == 1101)
+        .await;
     let key = picket_loadtest::store::ObjectKey::new("v1", "Pod", "lab", "new");
-    lab.cluster.lock().unwrap().store.delete(&key, None).unwrap();
-    lab.until("the pod is gone", |view| pods(view) == 1100).await;
+    lab.cluster
+        .lock()
+        .unwrap()
+        .store
+        .delete(&key, None)
+        .unwrap();
+    lab.until("the pod is gone", |view| pods(view) == 1100)
+        .await;
 }
 
 #[tokio::test]
 async fn replaces_stalled_watch_and_relists_expired_one() {
     let mut lab = Lab::new("admin", Duration::from_millis(500), prepare(3));
-    lab.until("everything is read", |view| view.is_complete(&Inventory::KINDS, 0)).await;
+    lab.until("everything is read", |view| {
+        view.is_complete(&Inventory::KINDS, 0)
+    })
+    .await;
     lab.trouble.stall_watches(true);
     for index in 0..=picket_loadtest::store::EVENTS_MAX {
         lab.create(&format!("missed-{index}"));
     }
     lab.trouble.stall_watches(false);
-    lab.until("what was missed is seen", |view| pods(view) == 3 + picket_loadtest::store::EVENTS_MAX + 1).await;
+    lab.until("what was missed is seen", |view| {
+        pods(view) == 3 + picket_loadtest::store::EVENTS_MAX + 1
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -94,15 +146,34 @@ async fn reads_only_metadata_of_config_maps() {
     let mut cluster = SimCluster::new("east", 1, Timestamp(0), SimParameters::default());
     cluster.store.create(map("old")).unwrap();
     let cluster = Arc::new(Mutex::new(cluster));
-    let tokens = ApiTokens { read: "reads".into(), write: "writes".into() };
-    let router = router_with_faults(cluster.clone(), tokens, "admin".into(), ApiFaults::default());
+    let tokens = ApiTokens {
+        read: "reads".into(),
+        write: "writes".into(),
+    };
+    let router = router_with_faults(
+        cluster.clone(),
+        tokens,
+        "admin".into(),
+        ApiFaults::default(),
+    );
     let objects = ApiObjects::new(client_from_router(router, "reads"), TIMEOUT_MS);
-    let page = objects.page(Kind::ConfigMap, Some("lab"), None).await.unwrap();
-    let mut events = objects.watch(Kind::ConfigMap, Some("lab"), &page.version, WATCH_DURATION).await.unwrap();
+    let page = objects
+        .page(Kind::ConfigMap, Some("lab"), None)
+        .await
+        .unwrap();
+    let mut events = objects
+        .watch(Kind::ConfigMap, Some("lab"), &page.version, WATCH_DURATION)
+        .await
+        .unwrap();
     cluster.lock().unwrap().store.create(map("new")).unwrap();
-    let Some(Ok(WatchEvent::Added(new))) = events.next().await else { panic!("expected an Added event") };
+    let Some(Ok(WatchEvent::Added(new))) = events.next().await else {
+        panic!("expected an Added event")
+    };
     for (name, object) in [("old", &page.items[0]), ("new", &new)] {
-        assert_eq!((&object["metadata"]["name"], object.get("data")), (&json!(name), None));
+        assert_eq!(
+            (&object["metadata"]["name"], object.get("data")),
+            (&json!(name), None)
+        );
     }
 }
 
@@ -110,11 +181,20 @@ async fn reads_only_metadata_of_config_maps() {
 async fn works_without_watch_permission() {
     let mut lab = Lab::new("reads", WATCH_DURATION, prepare(3));
     lab.until("pods are listed", |view| pods(view) == 3).await;
-    lab.until("the right that is missing is known", |view| view.refused().contains(&Kind::Secret)).await;
+    lab.until("the right that is missing is known", |view| {
+        view.refused().contains(&Kind::Secret)
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn reports_expired_token() {
-    let mut lab = Lab::new("admin", WATCH_DURATION, |_, trouble| trouble.expire("admin"));
-    lab.until("the reason is known", |view| view.lost().is_some_and(|why| why.contains("refuses the token"))).await;
+    let mut lab = Lab::new("admin", WATCH_DURATION, |_, trouble| {
+        trouble.expire("admin")
+    });
+    lab.until("the reason is known", |view| {
+        view.lost()
+            .is_some_and(|why| why.contains("refuses the token"))
+    })
+    .await;
 }

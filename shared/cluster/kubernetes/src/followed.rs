@@ -1,4 +1,5 @@
-//! Reads a cluster through watches, so the cost of a reading depends on the number of changes and not on the size of the cluster.
+//! Reads a cluster through watches, so the cost of a reading depends on the number of changes and
+//! not on the size of the cluster.
 
 mod mirror;
 
@@ -24,10 +25,12 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
-/// The length of the watches for facts. The end of a watch proves that no change was missed until then. Facts may be 10 s old at a claim,
-/// so this leaves time for the pause between two readings and for an election.
+/// The length of the watches for facts. The end of a watch proves that no change was missed until
+/// then. Facts may be 10 s old at a claim, so this leaves time for the pause between two readings
+/// and for an election.
 const WATCH_LENGTH: Duration = Duration::from_secs(4);
-/// The maximum number of queued updates. A page of a list is one update and takes several megabytes.
+/// The maximum number of queued updates. A page of a list is one update and takes several
+/// megabytes.
 const UPDATES_MAX: usize = 2;
 /// The deadline for the first lists. The largest clusters need less.
 const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
@@ -40,7 +43,8 @@ fn fact_kinds() -> impl Iterator<Item = Kind> {
 }
 
 impl KubernetesReader {
-    /// Returns the missing permissions for watches. Without them, the observer lists the whole cluster at each reading.
+    /// Returns the missing permissions for watches. Without them, the observer lists the whole
+    /// cluster at each reading.
     ///
     /// # Errors
     /// Returns an error if the server does not answer.
@@ -80,7 +84,8 @@ impl ChangeSink {
 struct ProblemState {
     listing: Listing,
     last_lines: LastLines,
-    /// Reads logs in the background. Requests for logs of an unreachable node last until their timeout, and facts must not wait for them.
+    /// Reads logs in the background. Requests for logs of an unreachable node last until their
+    /// timeout, and facts must not wait for them.
     reading: Option<JoinHandle<LastLines>>,
 }
 
@@ -96,7 +101,9 @@ impl ProblemState {
             let (mut lines, objects) = (self.last_lines.clone(), objects.clone());
             let listed: Vec<ListedProblem> = self.listing.listed().into_iter().cloned().collect();
             self.reading = Some(tokio::spawn(async move {
-                lines.update(&objects, &listed.iter().collect::<Vec<_>>()).await;
+                lines
+                    .update(&objects, &listed.iter().collect::<Vec<_>>())
+                    .await;
                 lines
             }));
         }
@@ -112,8 +119,14 @@ impl FollowedReader {
         let mirror = Arc::new(Mutex::new(Mirror::of(lists.allowed_namespaces().len())));
         let follower = Follower::new(lists.objects().clone(), lists.allowed_namespaces().to_vec());
         let facts: Vec<Kind> = fact_kinds().collect();
-        let problem_kinds: Vec<Kind> = Inventory::KINDS.into_iter().filter(|kind| !facts.contains(kind)).collect();
-        let mut tasks = follower.clone().with_watch_duration(WATCH_LENGTH).start(&facts, &sender);
+        let problem_kinds: Vec<Kind> = Inventory::KINDS
+            .into_iter()
+            .filter(|kind| !facts.contains(kind))
+            .collect();
+        let mut tasks = follower
+            .clone()
+            .with_watch_duration(WATCH_LENGTH)
+            .start(&facts, &sender);
         let mut others = follower.start(&problem_kinds, &sender);
         drop(sender);
         // The other watches end with this task, and therefore with the reader.
@@ -126,18 +139,36 @@ impl FollowedReader {
                 _ = notify.send(());
             }
         });
-        Self { lists, mirror, changed, unseen_ms: AtomicI64::new(0), problem_state: tokio::sync::Mutex::default(), _tasks: tasks }
+        Self {
+            lists,
+            mirror,
+            changed,
+            unseen_ms: AtomicI64::new(0),
+            problem_state: tokio::sync::Mutex::default(),
+            _tasks: tasks,
+        }
     }
 
-    /// Creates a reader that opens no watches and learns changes only through the returned [`ChangeSink`]. Runs on virtual time use it,
-    /// because events of real watches would arrive at arbitrary times.
+    /// Creates a reader that opens no watches and learns changes only through the returned
+    /// [`ChangeSink`]. Runs on virtual time use it, because events of real watches would arrive at
+    /// arbitrary times.
     #[must_use]
     pub fn without_watches(lists: KubernetesReader) -> (Self, ChangeSink) {
         let mirror = Arc::new(Mutex::new(Mirror::of(lists.allowed_namespaces().len())));
         let (_, changed) = watch::channel(());
         let changes = ChangeSink(mirror.clone());
         let problem_state = tokio::sync::Mutex::default();
-        (Self { lists, mirror, changed, unseen_ms: AtomicI64::new(0), problem_state, _tasks: JoinSet::new() }, changes)
+        (
+            Self {
+                lists,
+                mirror,
+                changed,
+                unseen_ms: AtomicI64::new(0),
+                problem_state,
+                _tasks: JoinSet::new(),
+            },
+            changes,
+        )
     }
 
     /// Waits until every kind for the facts was read once or is known to be inaccessible.
@@ -153,12 +184,17 @@ impl FollowedReader {
                 }
             }
         };
-        tokio::time::timeout(INITIAL_SYNC_TIMEOUT, wait).await.unwrap_or(State::Syncing)
+        tokio::time::timeout(INITIAL_SYNC_TIMEOUT, wait)
+            .await
+            .unwrap_or(State::Syncing)
     }
 
     fn problem(&self, listed: &ListedProblem, last_lines: &LastLines) -> ClusterProblem {
         let problem = &listed.problem;
-        let lines = last_lines.of(&problem.workload).iter().map(|line| format!("last output: {line}"));
+        let lines = last_lines
+            .of(&problem.workload)
+            .iter()
+            .map(|line| format!("last output: {line}"));
         ClusterProblem {
             workload: problem.workload.in_cluster(self.lists.cluster()),
             reason: problem.reason.to_string(),
@@ -174,7 +210,11 @@ impl FollowedReader {
 }
 
 impl ClusterReader for FollowedReader {
-    async fn read(&self, reserved: &BTreeMap<EntryId, u32>, targets: &BTreeSet<ServiceId>) -> PortResult<Vec<Service>> {
+    async fn read(
+        &self,
+        reserved: &BTreeMap<EntryId, u32>,
+        targets: &BTreeSet<ServiceId>,
+    ) -> PortResult<Vec<Service>> {
         let what = || "the cluster's API".to_owned();
         match self.wait_for_sync().await {
             State::Followed => {}
@@ -186,8 +226,19 @@ impl ClusterReader for FollowedReader {
             State::Lost(why) => return Err(PortError::Unavailable { what: what(), why }),
         }
         let mut direct = BTreeMap::new();
-        for namespace in targets.iter().map(|target| target.namespace.as_str()).collect::<BTreeSet<_>>() {
-            direct.insert(namespace.to_owned(), self.lists.namespaces(Some(namespace)).await?.remove(namespace).unwrap_or_default());
+        for namespace in targets
+            .iter()
+            .map(|target| target.namespace.as_str())
+            .collect::<BTreeSet<_>>()
+        {
+            direct.insert(
+                namespace.to_owned(),
+                self.lists
+                    .namespaces(Some(namespace))
+                    .await?
+                    .remove(namespace)
+                    .unwrap_or_default(),
+            );
         }
         let mut mirror = locked(&self.mirror);
         let unseen_ms = i64::try_from(mirror.staleness().as_millis()).unwrap_or(i64::MAX);
@@ -204,7 +255,14 @@ impl ClusterReader for FollowedReader {
         let mut problem_state = self.problem_state.lock().await;
         problem_state.listing.update(found, now);
         problem_state.read_last_lines(self.lists.objects()).await;
-        Some(problem_state.listing.listed().into_iter().map(|listed| self.problem(listed, &problem_state.last_lines)).collect())
+        Some(
+            problem_state
+                .listing
+                .listed()
+                .into_iter()
+                .map(|listed| self.problem(listed, &problem_state.last_lines))
+                .collect(),
+        )
     }
 
     fn names(&self) -> Option<Vec<WorkloadNames>> {
@@ -213,9 +271,14 @@ impl ClusterReader for FollowedReader {
 
     async fn usage(&self) -> Vec<SignalBatch> {
         // Many clusters have no metrics server, and facts must not wait for a slow one.
-        let Ok(Ok(usage)) = tokio::time::timeout(USAGE_TIMEOUT, self.lists.objects().usage()).await else { return Vec::new() };
+        let Ok(Ok(usage)) = tokio::time::timeout(USAGE_TIMEOUT, self.lists.objects().usage()).await
+        else {
+            return Vec::new();
+        };
         let (mirror, cluster) = (locked(&self.mirror), self.lists.cluster());
-        usage::signals(cluster, &usage, |namespace, name| mirror.pod(cluster, namespace, name))
+        usage::signals(cluster, &usage, |namespace, name| {
+            mirror.pod(cluster, namespace, name)
+        })
     }
 
     async fn shows(&self, receipt: &Receipt) -> PortResult<bool> {

@@ -1,5 +1,5 @@
-//! Computes the resources of one pod as the API server does (Kubernetes documentation, "Sidecar Containers", "Resource sharing within
-//! containers").
+//! Computes the resources of one pod as the API server does (Kubernetes documentation, "Sidecar
+//! Containers", "Resource sharing within containers").
 
 use picket_core::quantity;
 use serde_json::Value;
@@ -18,26 +18,37 @@ const COUNTED: [(&str, &str, &str); 4] = [
 
 /// Returns the containers that run as long as the pod: the regular ones and native sidecars.
 pub(super) fn running(pod_spec: &Value) -> impl Iterator<Item = &Value> {
-    list(pod_spec, "containers").chain(list(pod_spec, "initContainers").filter(|container| is_sidecar(container)))
+    list(pod_spec, "containers")
+        .chain(list(pod_spec, "initContainers").filter(|container| is_sidecar(container)))
 }
 
-/// Returns whether an init container is a native sidecar, which keeps running beside the regular containers.
+/// Returns whether an init container is a native sidecar, which keeps running beside the regular
+/// containers.
 pub(super) fn is_sidecar(init_container: &Value) -> bool {
     init_container["restartPolicy"] == "Always"
 }
 
 pub(super) fn list<'a>(pod_spec: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
-    pod_spec.get(name).and_then(Value::as_array).into_iter().flatten()
+    pod_spec
+        .get(name)
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
 }
 
 /// Returns the resources of each pod of this workload's template.
 pub(super) fn pod_resources(workload: &Value) -> Amounts {
-    let spec = workload.pointer("/spec/template/spec").unwrap_or(&Value::Null);
-    let amounts = COUNTED.into_iter().map(|(name, part, resource)| (name, pod_amount(spec, part, resource)));
+    let spec = workload
+        .pointer("/spec/template/spec")
+        .unwrap_or(&Value::Null);
+    let amounts = COUNTED
+        .into_iter()
+        .map(|(name, part, resource)| (name, pod_amount(spec, part, resource)));
     amounts.chain([("pods", 1.0)]).collect()
 }
 
-/// Returns the amount for a pod. Init containers run one after another, each beside the sidecars that were started before it.
+/// Returns the amount for a pod. Init containers run one after another, each beside the sidecars
+/// that were started before it.
 fn pod_amount(spec: &Value, part: &str, resource: &str) -> f64 {
     let (mut sidecars, mut most_at_start) = (0.0, 0.0f64);
     for container in list(spec, "initContainers") {
@@ -49,8 +60,13 @@ fn pod_amount(spec: &Value, part: &str, resource: &str) -> f64 {
             most_at_start = most_at_start.max(sidecars + asked);
         }
     }
-    let running: f64 = list(spec, "containers").map(|container| container_amount(container, part, resource)).sum();
-    let overhead = spec.get("overhead").and_then(|overhead| quantity::of(overhead.get(resource)?)).unwrap_or(0.0);
+    let running: f64 = list(spec, "containers")
+        .map(|container| container_amount(container, part, resource))
+        .sum();
+    let overhead = spec
+        .get("overhead")
+        .and_then(|overhead| quantity::of(overhead.get(resource)?))
+        .unwrap_or(0.0);
     (running + sidecars).max(most_at_start) + overhead
 }
 
@@ -76,16 +92,33 @@ mod tests {
     fn counts_sidecars_and_init_containers() {
         let (init, sidecar) = (json!({}), json!({"restartPolicy": "Always"}));
         let of = |init_containers: Vec<Value>| {
-            let spec =
-                json!({"initContainers": init_containers, "containers": [memory("cart", 300, &init)], "overhead": {"memory": "10Mi"}});
-            pod_resources(&json!({"spec": {"template": { "spec": spec }}}))["limits.memory"] / f64::from(1 << 20)
+            let spec = json!({"initContainers": init_containers, "containers": [memory("cart", 300, &init)], "overhead": {"memory": "10Mi"}});
+            pod_resources(&json!({"spec": {"template": { "spec": spec }}}))["limits.memory"]
+                / f64::from(1 << 20)
         };
         assert_eq!(of(vec![]), 310.0);
-        assert_eq!(of(vec![memory("migrate", 200, &init)]), 310.0, "it is over when the others start");
+        assert_eq!(
+            of(vec![memory("migrate", 200, &init)]),
+            310.0,
+            "it is over when the others start"
+        );
         assert_eq!(of(vec![memory("migrate", 700, &init)]), 710.0);
         assert_eq!(of(vec![memory("proxy", 200, &sidecar)]), 510.0);
         // A real server returned this value for the same pod without the overhead: 900Mi.
-        assert_eq!(of(vec![memory("proxy", 200, &sidecar), memory("migrate", 700, &init)]), 910.0);
-        assert_eq!(of(vec![memory("migrate", 700, &init), memory("proxy", 200, &sidecar)]), 710.0, "it ran before the sidecar");
+        assert_eq!(
+            of(vec![
+                memory("proxy", 200, &sidecar),
+                memory("migrate", 700, &init)
+            ]),
+            910.0
+        );
+        assert_eq!(
+            of(vec![
+                memory("migrate", 700, &init),
+                memory("proxy", 200, &sidecar)
+            ]),
+            710.0,
+            "it ran before the sidecar"
+        );
     }
 }

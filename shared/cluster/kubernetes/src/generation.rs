@@ -1,22 +1,34 @@
 //! Finds the generation in which an object was last changed by more than a fence.
 //!
-//! The API server increases the generation with each change of a spec. For a Deployment it also counts changes of annotations, such as
-//! fences. Each fence therefore records which generations came only from fences. No record covers the generation of any other write.
+//! The API server increases the generation with each change of a spec. For a Deployment it also
+//! counts changes of annotations, such as fences. Each fence therefore records which generations
+//! came only from fences. No record covers the generation of any other write.
 
 use super::objects::Kind;
 use super::stamp;
 use picket_core::outcome::ObjectRef;
 use serde_json::{Value, json};
 
-/// Annotation of a Deployment, `FIRST-LAST`: between generations FIRST and LAST only the fence changed.
+/// Annotation of a Deployment, `FIRST-LAST`: between generations FIRST and LAST only the fence
+/// changed.
 pub const FENCED_GENERATIONS: &str = "picket.dev/fenced-generations";
 
-/// The space for this annotation and the four annotations of the Deployment controller, including a history of several revisions.
+/// The space for this annotation and the four annotations of the Deployment controller, including a
+/// history of several revisions.
 const RESERVED_BYTES: usize = 400;
 
 /// Returns whether the server counts changes of this object's spec.
 pub(super) fn counts_specs(at: &ObjectRef) -> bool {
-    matches!(Kind::of(&at.kind), Some(Kind::Deployment | Kind::ReplicaSet | Kind::StatefulSet | Kind::DaemonSet | Kind::NetworkPolicy))
+    matches!(
+        Kind::of(&at.kind),
+        Some(
+            Kind::Deployment
+                | Kind::ReplicaSet
+                | Kind::StatefulSet
+                | Kind::DaemonSet
+                | Kind::NetworkPolicy
+        )
+    )
 }
 
 /// Returns whether the server also counts changes of the annotations.
@@ -24,9 +36,12 @@ pub(super) fn counts_annotations(at: &ObjectRef) -> bool {
     at.kind == Kind::Deployment.as_str()
 }
 
-/// Returns the last generation that changed more than the fence; `None` if the object has no generation.
+/// Returns the last generation that changed more than the fence; `None` if the object has no
+/// generation.
 pub(super) fn last_content_change(object: &Value) -> Option<i64> {
-    let generation = object.pointer("/metadata/generation").and_then(Value::as_i64)?;
+    let generation = object
+        .pointer("/metadata/generation")
+        .and_then(Value::as_i64)?;
     let noted = stamp::read(object, FENCED_GENERATIONS).and_then(|note| {
         let (first, last) = note.split_once('-')?;
         Some((first.parse().ok()?, last.parse().ok()?))
@@ -39,14 +54,24 @@ pub(super) fn last_content_change(object: &Value) -> Option<i64> {
 
 /// Returns the value of [`FENCED_GENERATIONS`] for the next fence on this version of the object.
 pub(super) fn next_annotation(at: &ObjectRef, object: &Value) -> Option<String> {
-    let next = object.pointer("/metadata/generation").and_then(Value::as_i64)? + 1;
-    counts_annotations(at).then(|| last_content_change(object).map(|first| format!("{first}-{next}")))?
+    let next = object
+        .pointer("/metadata/generation")
+        .and_then(Value::as_i64)?
+        + 1;
+    counts_annotations(at)
+        .then(|| last_content_change(object).map(|first| format!("{first}-{next}")))?
 }
 
-/// Returns a placeholder that a dry run writes to check that there is room for the annotation. The Deployment controller copies the
-/// annotations to the `ReplicaSet` and adds its own; if they do not fit, the rollout stops.
+/// Returns a placeholder that a dry run writes to check that there is room for the annotation. The
+/// Deployment controller copies the annotations to the `ReplicaSet` and adds its own; if they do
+/// not fit, the rollout stops.
 pub(super) fn placeholder_annotation(at: &ObjectRef) -> Option<(String, Value)> {
-    counts_annotations(at).then(|| (stamp::annotation(FENCED_GENERATIONS), json!("0".repeat(RESERVED_BYTES))))
+    counts_annotations(at).then(|| {
+        (
+            stamp::annotation(FENCED_GENERATIONS),
+            json!("0".repeat(RESERVED_BYTES)),
+        )
+    })
 }
 
 #[cfg(test)]
@@ -59,24 +84,33 @@ mod tests {
         let mut object = json!({"metadata": {"generation": 4, "annotations": {}}});
         assert_eq!(last_content_change(&object), Some(4));
         for generation in [5, 6] {
-            object["metadata"]["annotations"][FENCED_GENERATIONS] = json!(next_annotation(&at, &object).unwrap());
+            object["metadata"]["annotations"][FENCED_GENERATIONS] =
+                json!(next_annotation(&at, &object).unwrap());
             object["metadata"]["generation"] = json!(generation);
             assert_eq!(last_content_change(&object), Some(4), "fenced");
         }
         object["metadata"]["generation"] = json!(7);
-        assert_eq!(last_content_change(&object), Some(7), "the annotation covers only earlier generations");
+        assert_eq!(
+            last_content_change(&object),
+            Some(7),
+            "the annotation covers only earlier generations"
+        );
         assert_eq!(next_annotation(&at, &object).as_deref(), Some("7-8"));
     }
 
     #[test]
     fn ignores_invalid_annotation() {
         for note in ["", "4", "7-7", "9-7", "x-7", "3-8"] {
-            let object = json!({"metadata": {"generation": 7, "annotations": { FENCED_GENERATIONS: note }}});
+            let object =
+                json!({"metadata": {"generation": 7, "annotations": { FENCED_GENERATIONS: note }}});
             assert_eq!(last_content_change(&object), Some(7), "{note}");
         }
         assert_eq!(last_content_change(&json!({"metadata": {}})), None);
         assert_eq!(
-            next_annotation(&Kind::NetworkPolicy.named("shop", "cart"), &json!({"metadata": {"generation": 1}})),
+            next_annotation(
+                &Kind::NetworkPolicy.named("shop", "cart"),
+                &json!({"metadata": {"generation": 1}})
+            ),
             None,
             "its annotations do not count"
         );

@@ -1,7 +1,9 @@
-//! Finds the workloads that the cluster itself depends on. A person must approve every change of them (I13).
+//! Finds the workloads that the cluster itself depends on. A person must approve every change of
+//! them (I13).
 //!
-//! The selectors of Services show which workloads serve the cluster's DNS, a webhook configuration or an `APIService`. If the credentials
-//! cannot list one of these kinds, every other workload is [`Guard::Unknown`].
+//! The selectors of Services show which workloads serve the cluster's DNS, a webhook configuration
+//! or an `APIService`. If the credentials cannot list one of these kinds, every other workload is
+//! [`Guard::Unknown`].
 
 use super::objects::{Kind, Objects};
 use super::reader::text;
@@ -13,19 +15,30 @@ use std::collections::BTreeMap;
 
 const DNS_PORT: u64 = 53;
 const CRITICAL_PRIORITY_CLASSES: [&str; 2] = ["system-cluster-critical", "system-node-critical"];
-/// The namespace in `deploy/kubernetes/rbac.yaml`, the name of Picket's image, and the value of its labels.
+/// The namespace in `deploy/kubernetes/rbac.yaml`, the name of Picket's image, and the value of its
+/// labels.
 const PICKET: &str = "picket";
 /// Labels that contain the name of an application.
-const NAME_LABELS: [&str; 4] = ["app", "k8s-app", "app.kubernetes.io/name", "app.kubernetes.io/part-of"];
+const NAME_LABELS: [&str; 4] = [
+    "app",
+    "k8s-app",
+    "app.kubernetes.io/name",
+    "app.kubernetes.io/part-of",
+];
 
 /// The kinds that are listed only for this purpose.
-pub(super) const LISTED: [Kind; 4] =
-    [Kind::Service, Kind::ValidatingWebhookConfiguration, Kind::MutatingWebhookConfiguration, Kind::ApiService];
+pub(super) const LISTED: [Kind; 4] = [
+    Kind::Service,
+    Kind::ValidatingWebhookConfiguration,
+    Kind::MutatingWebhookConfiguration,
+    Kind::ApiService,
+];
 
 /// A Service that the cluster depends on.
 struct CriticalService {
     guard: Guard,
-    /// The labels that select its pods; `None` for a Service without a selector, which may use any pod of its namespace.
+    /// The labels that select its pods; `None` for a Service without a selector, which may use any
+    /// pod of its namespace.
     selector: Option<Map<String, Value>>,
 }
 
@@ -36,8 +49,12 @@ pub(super) struct Guards {
     complete: bool,
 }
 
-/// Lists a kind. Returns `None` if the credentials do not allow it or the server does not have the kind.
-pub(super) async fn try_list<O: Objects>(objects: &O, kind: Kind) -> PortResult<Option<Vec<Value>>> {
+/// Lists a kind. Returns `None` if the credentials do not allow it or the server does not have the
+/// kind.
+pub(super) async fn try_list<O: Objects>(
+    objects: &O,
+    kind: Kind,
+) -> PortResult<Option<Vec<Value>>> {
     match objects.list(kind, None).await {
         Ok(list) => Ok(Some(list)),
         Err(PortError::Refused { .. } | PortError::NotFound { .. }) => Ok(None),
@@ -55,28 +72,62 @@ impl Guards {
         for kind in LISTED {
             lists.insert(kind, try_list(objects, kind).await?);
         }
-        Ok(Self::from_lists(&lists.iter().map(|(kind, list)| (*kind, list.as_ref().map(|list| list.iter().collect()))).collect()))
+        Ok(Self::from_lists(
+            &lists
+                .iter()
+                .map(|(kind, list)| (*kind, list.as_ref().map(|list| list.iter().collect())))
+                .collect(),
+        ))
     }
 
-    /// Creates the guards from the objects of each kind in [`LISTED`]; `None` for a kind that the credentials cannot list.
+    /// Creates the guards from the objects of each kind in [`LISTED`]; `None` for a kind that the
+    /// credentials cannot list.
     pub fn from_lists(lists: &BTreeMap<Kind, Option<Vec<&Value>>>) -> Self {
         let of = |kind: Kind| lists.get(&kind).into_iter().flatten().flatten().copied();
         let mut referred = BTreeMap::new();
-        for hook in of(Kind::ValidatingWebhookConfiguration).chain(of(Kind::MutatingWebhookConfiguration)).flat_map(webhooks) {
-            referred.extend(service_in(hook, "/clientConfig/service").map(|at| (at, Guard::Webhook)));
+        for hook in of(Kind::ValidatingWebhookConfiguration)
+            .chain(of(Kind::MutatingWebhookConfiguration))
+            .flat_map(webhooks)
+        {
+            referred
+                .extend(service_in(hook, "/clientConfig/service").map(|at| (at, Guard::Webhook)));
         }
-        referred.extend(of(Kind::ApiService).filter_map(|api| Some((service_in(api, "/spec/service")?, Guard::ApiService))));
+        referred.extend(
+            of(Kind::ApiService)
+                .filter_map(|api| Some((service_in(api, "/spec/service")?, Guard::ApiService))),
+        );
         let mut by_namespace: BTreeMap<String, Vec<CriticalService>> = BTreeMap::new();
         for service in of(Kind::Service) {
-            let (Some(namespace), Some(name)) = (text(service, "/metadata/namespace"), text(service, "/metadata/name")) else { continue };
-            let guard = if serves_dns(service) { Some(Guard::ClusterDns) } else { referred.get(&(namespace, name)).copied() };
+            let (Some(namespace), Some(name)) = (
+                text(service, "/metadata/namespace"),
+                text(service, "/metadata/name"),
+            ) else {
+                continue;
+            };
+            let guard = if serves_dns(service) {
+                Some(Guard::ClusterDns)
+            } else {
+                referred.get(&(namespace, name)).copied()
+            };
             if let Some(guard) = guard {
-                let selector = service.pointer("/spec/selector").and_then(Value::as_object).filter(|selector| !selector.is_empty());
-                by_namespace.entry(namespace.to_owned()).or_default().push(CriticalService { guard, selector: selector.cloned() });
+                let selector = service
+                    .pointer("/spec/selector")
+                    .and_then(Value::as_object)
+                    .filter(|selector| !selector.is_empty());
+                by_namespace
+                    .entry(namespace.to_owned())
+                    .or_default()
+                    .push(CriticalService {
+                        guard,
+                        selector: selector.cloned(),
+                    });
             }
         }
         let complete = lists.values().all(Option::is_some);
-        Self { by_namespace, complete }
+        Self {
+            by_namespace,
+            complete,
+        }
     }
 
     /// Returns the reason why a person must approve a change of this Deployment.
@@ -88,32 +139,49 @@ impl Guards {
         if protected.is_system(namespace) {
             return Guard::SystemNamespace;
         }
-        if text(deployment, "/spec/template/spec/priorityClassName").is_some_and(|class| CRITICAL_PRIORITY_CLASSES.contains(&class)) {
+        if text(deployment, "/spec/template/spec/priorityClassName")
+            .is_some_and(|class| CRITICAL_PRIORITY_CLASSES.contains(&class))
+        {
             return Guard::PriorityClass;
         }
         let backed = self.by_namespace.get(namespace).into_iter().flatten();
-        let behind = backed.filter_map(|backed| backed.guard_of(deployment)).min_by_key(|guard| *guard == Guard::Unknown);
+        let behind = backed
+            .filter_map(|backed| backed.guard_of(deployment))
+            .min_by_key(|guard| *guard == Guard::Unknown);
         if let Some(guard) = behind.filter(|guard| *guard != Guard::Unknown) {
             return guard;
         }
         if protected.is_component(names(deployment)) {
             return Guard::Component;
         }
-        behind.unwrap_or(if self.complete { Guard::Free } else { Guard::Unknown })
+        behind.unwrap_or(if self.complete {
+            Guard::Free
+        } else {
+            Guard::Unknown
+        })
     }
 }
 
 impl CriticalService {
     /// Returns `None` if the Service does not select the Deployment's pods.
     fn guard_of(&self, deployment: &Value) -> Option<Guard> {
-        let Some(selector) = &self.selector else { return Some(Guard::Unknown) };
+        let Some(selector) = &self.selector else {
+            return Some(Guard::Unknown);
+        };
         let labels = deployment.pointer("/spec/template/metadata/labels")?;
-        selector.iter().all(|(key, value)| labels.get(key) == Some(value)).then_some(self.guard)
+        selector
+            .iter()
+            .all(|(key, value)| labels.get(key) == Some(value))
+            .then_some(self.guard)
     }
 }
 
 fn webhooks(configuration: &Value) -> impl Iterator<Item = &Value> {
-    configuration.get("webhooks").and_then(Value::as_array).into_iter().flatten()
+    configuration
+        .get("webhooks")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
 }
 
 /// Returns the namespace and name of the Service that an object refers to.
@@ -123,23 +191,45 @@ fn service_in<'a>(object: &'a Value, pointer: &str) -> Option<(&'a str, &'a str)
 }
 
 fn serves_dns(service: &Value) -> bool {
-    service.pointer("/spec/ports").and_then(Value::as_array).into_iter().flatten().any(|port| port["port"].as_u64() == Some(DNS_PORT))
+    service
+        .pointer("/spec/ports")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+        .any(|port| port["port"].as_u64() == Some(DNS_PORT))
 }
 
 /// Returns the name of a workload and the application names in its labels.
 fn names(deployment: &Value) -> impl Iterator<Item = &str> {
-    let labels = ["/metadata/labels", "/spec/template/metadata/labels"].into_iter().filter_map(move |at| deployment.pointer(at));
-    let declared = labels.flat_map(|labels| NAME_LABELS.into_iter().filter_map(move |key| labels.get(key)?.as_str()));
-    text(deployment, "/metadata/name").into_iter().chain(declared)
+    let labels = ["/metadata/labels", "/spec/template/metadata/labels"]
+        .into_iter()
+        .filter_map(move |at| deployment.pointer(at));
+    let declared = labels.flat_map(|labels| {
+        NAME_LABELS
+            .into_iter()
+            .filter_map(move |key| labels.get(key)?.as_str())
+    });
+    text(deployment, "/metadata/name")
+        .into_iter()
+        .chain(declared)
 }
 
 fn is_picket(deployment: &Value, namespace: &str) -> bool {
-    let containers = deployment.pointer("/spec/template/spec/containers").and_then(Value::as_array);
-    let runs_picket = |container: &Value| container["image"].as_str().is_some_and(|image| image_name(image) == PICKET);
-    namespace == PICKET || names(deployment).any(|name| name == PICKET) || containers.into_iter().flatten().any(runs_picket)
+    let containers = deployment
+        .pointer("/spec/template/spec/containers")
+        .and_then(Value::as_array);
+    let runs_picket = |container: &Value| {
+        container["image"]
+            .as_str()
+            .is_some_and(|image| image_name(image) == PICKET)
+    };
+    namespace == PICKET
+        || names(deployment).any(|name| name == PICKET)
+        || containers.into_iter().flatten().any(runs_picket)
 }
 
-/// Returns the name without registry and tag: `picket` for `registry.example:5000/ops/picket:1.2@sha256:…`.
+/// Returns the name without registry and tag: `picket` for
+/// `registry.example:5000/ops/picket:1.2@sha256:…`.
 fn image_name(image: &str) -> &str {
     let last = image.rsplit('/').next().unwrap_or_default();
     last.split([':', '@']).next().unwrap_or_default()
@@ -161,29 +251,57 @@ mod tests {
     }
 
     async fn guard(objects: &InMemoryObjects, deployment: &Value) -> Guard {
-        Guards::read(objects).await.unwrap().of(deployment, &Protected::default())
+        Guards::read(objects)
+            .await
+            .unwrap()
+            .of(deployment, &Protected::default())
     }
 
     #[tokio::test]
     async fn guards_dns_webhooks_and_api_services() {
         let objects = InMemoryObjects::default();
-        for (name, port) in [("names", 53), ("checker", 443), ("figures", 443), ("web", 80)] {
-            objects.put(service("ops", name, &json!({"selector": {"app": name}, "ports": [{"port": port, "protocol": "TCP"}]})));
+        for (name, port) in [
+            ("names", 53),
+            ("checker", 443),
+            ("figures", 443),
+            ("web", 80),
+        ] {
+            objects.put(service(
+                "ops",
+                name,
+                &json!({"selector": {"app": name}, "ports": [{"port": port, "protocol": "TCP"}]}),
+            ));
         }
-        let referred = |name: &str| json!({"namespace": "ops", "name": name, "path": "/x", "port": 443});
+        let referred =
+            |name: &str| json!({"namespace": "ops", "name": name, "path": "/x", "port": 443});
         objects.put(json!({"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration", "metadata": {"name": "checks"},
             "webhooks": [{"name": "far.example", "clientConfig": {"url": "https://far.example"}}, {"name": "a.b.c", "clientConfig": {"service": referred("checker")}}]}));
         objects.put(json!({"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": {"name": "v1.apps"}, "spec": {"service": null}}));
         objects.put(json!({"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": {"name": "v1.figures.example"},
             "spec": {"service": referred("figures")}}));
-        for (name, guarded) in
-            [("names", Guard::ClusterDns), ("checker", Guard::Webhook), ("figures", Guard::ApiService), ("web", Guard::Free)]
-        {
-            assert_eq!(guard(&objects, &deployment("ops", name)).await, guarded, "{name}");
-            assert_eq!(guard(&objects, &deployment("shop", name)).await, Guard::Free, "{name} of another namespace");
+        for (name, guarded) in [
+            ("names", Guard::ClusterDns),
+            ("checker", Guard::Webhook),
+            ("figures", Guard::ApiService),
+            ("web", Guard::Free),
+        ] {
+            assert_eq!(
+                guard(&objects, &deployment("ops", name)).await,
+                guarded,
+                "{name}"
+            );
+            assert_eq!(
+                guard(&objects, &deployment("shop", name)).await,
+                Guard::Free,
+                "{name} of another namespace"
+            );
         }
         objects.put(service("ops", "checker", &json!({"clusterIP": "None"})));
-        assert_eq!(guard(&objects, &deployment("ops", "web")).await, Guard::Unknown, "any pod may be behind a Service without a selector");
+        assert_eq!(
+            guard(&objects, &deployment("ops", "web")).await,
+            Guard::Unknown,
+            "any pod may be behind a Service without a selector"
+        );
     }
 
     #[tokio::test]
@@ -196,12 +314,36 @@ mod tests {
             deployment
         };
         for (deployment, guarded) in [
-            (deployment("kube-system", "resolver"), Guard::SystemNamespace),
+            (
+                deployment("kube-system", "resolver"),
+                Guard::SystemNamespace,
+            ),
             (deployment("picket", "nats"), Guard::Picket),
-            (with("/spec/template/spec/containers", json!([{"image": "ghcr.io/x/picket:1.0@sha256:ab"}])), Guard::Picket),
-            (with("/spec/template/spec/priorityClassName", json!("system-node-critical")), Guard::PriorityClass),
-            (with("/spec/template/spec/priorityClassName", json!("high")), Guard::Free),
-            (with("/spec/template/metadata/labels/app.kubernetes.io~1name", json!("traefik")), Guard::Component),
+            (
+                with(
+                    "/spec/template/spec/containers",
+                    json!([{"image": "ghcr.io/x/picket:1.0@sha256:ab"}]),
+                ),
+                Guard::Picket,
+            ),
+            (
+                with(
+                    "/spec/template/spec/priorityClassName",
+                    json!("system-node-critical"),
+                ),
+                Guard::PriorityClass,
+            ),
+            (
+                with("/spec/template/spec/priorityClassName", json!("high")),
+                Guard::Free,
+            ),
+            (
+                with(
+                    "/spec/template/metadata/labels/app.kubernetes.io~1name",
+                    json!("traefik"),
+                ),
+                Guard::Component,
+            ),
             (deployment("shop", "edge"), Guard::Free),
         ] {
             assert_eq!(guard(&objects, &deployment).await, guarded, "{deployment}");

@@ -1,4 +1,5 @@
-//! Records Picket's actions in the cluster: in the rollout history of a Deployment, and as an Event of the object.
+//! Records Picket's actions in the cluster: in the rollout history of a Deployment, and as an Event
+//! of the object.
 
 use super::objects::{Kind, Mode, Objects};
 use super::stamp;
@@ -23,19 +24,34 @@ fn sentence(work: &Work, entry: &EntryId) -> String {
     }
 }
 
-/// Returns the change cause for the revision that the work creates. Returns `None` if it creates no revision, because the controller would
-/// assign the cause to the current one.
+/// Returns the change cause for the revision that the work creates. Returns `None` if it creates no
+/// revision, because the controller would assign the cause to the current one.
 pub(super) fn change_cause(work: &Work, entry: &EntryId) -> Option<String> {
     let makes_revision = matches!(
         work.action().remediation,
-        Remediation::RolloutRestart | Remediation::Rollback { .. } | Remediation::SetMemoryLimit { .. } | Remediation::SetResources { .. }
+        Remediation::RolloutRestart
+            | Remediation::Rollback { .. }
+            | Remediation::SetMemoryLimit { .. }
+            | Remediation::SetResources { .. }
     );
     makes_revision.then(|| sentence(work, entry))
 }
 
-/// Creates an Event for the action. Errors are ignored, because the action has landed already and its role may lack this permission.
-pub(super) async fn event<O: Objects>(objects: &O, work: &Work, entry: &EntryId, token: FencingToken, made: &Value, now: Timestamp) {
-    let text = |pointer: &str| made.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+/// Creates an Event for the action. Errors are ignored, because the action has landed already and
+/// its role may lack this permission.
+pub(super) async fn event<O: Objects>(
+    objects: &O,
+    work: &Work,
+    entry: &EntryId,
+    token: FencingToken,
+    made: &Value,
+    now: Timestamp,
+) {
+    let text = |pointer: &str| {
+        made.pointer(pointer)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+    };
     let namespace = text("/metadata/namespace");
     let digest = Digest::of(entry.as_str().as_bytes());
     let at = Kind::Event.named(namespace, &format!("picket.{}", &digest.0[..16]));

@@ -1,4 +1,5 @@
-//! Stores objects in memory by the rules of an API server: versions, generations, dry runs, and refusal of lower fencing tokens.
+//! Stores objects in memory by the rules of an API server: versions, generations, dry runs, and
+//! refusal of lower fencing tokens.
 
 use super::objects::{Kind, Mode, Objects};
 use super::patch::merge;
@@ -24,7 +25,8 @@ struct State {
 }
 
 impl InMemoryObjects {
-    /// Writes an object as another client would: without a precondition and without regard to the fence.
+    /// Writes an object as another client would: without a precondition and without regard to the
+    /// fence.
     pub fn put(&self, mut object: Value) -> Value {
         let at = name_of(&object);
         let mut state = self.lock();
@@ -39,7 +41,8 @@ impl InMemoryObjects {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // The map is consistent between statements, so a panic of another holder does not damage it.
+        // The map is consistent between statements, so a panic of another holder does not damage
+        // it.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -53,7 +56,11 @@ impl State {
         self.version += 1;
         object["metadata"]["resourceVersion"] = json!(self.version.to_string());
         #[cfg(test)]
-        if self.objects.get(at).is_some_and(|old| old["spec"] != object["spec"]) {
+        if self
+            .objects
+            .get(at)
+            .is_some_and(|old| old["spec"] != object["spec"])
+        {
             *self.spec_changes.entry(at.clone()).or_default() += 1;
         }
         self.objects.insert(at.clone(), object.clone());
@@ -62,12 +69,22 @@ impl State {
 }
 
 fn name_of(object: &Value) -> ObjectRef {
-    let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
-    ObjectRef { kind: text("/kind"), namespace: text("/metadata/namespace"), name: text("/metadata/name") }
+    let text = |pointer: &str| {
+        object
+            .pointer(pointer)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_owned()
+    };
+    ObjectRef {
+        kind: text("/kind"),
+        namespace: text("/metadata/namespace"),
+        name: text("/metadata/name"),
+    }
 }
 
-/// Sets the fields that the server manages: the uid, and the generation, which counts changes of a spec, and for a Deployment also of its
-/// annotations.
+/// Sets the fields that the server manages: the uid, and the generation, which counts changes of a
+/// spec, and for a Deployment also of its annotations.
 fn set_server_fields(object: &mut Value, old: Option<&Value>) {
     let at = name_of(object);
     let counts = generation::counts_specs(&at);
@@ -76,8 +93,10 @@ fn set_server_fields(object: &mut Value, old: Option<&Value>) {
             object["metadata"]["uid"] = old["metadata"]["uid"].clone();
             if counts {
                 let existing = old["metadata"]["generation"].as_i64().unwrap_or(1);
-                let annotated = generation::counts_annotations(&at) && annotations(old) != annotations(object);
-                object["metadata"]["generation"] = json!(existing + i64::from(old["spec"] != object["spec"] || annotated));
+                let annotated =
+                    generation::counts_annotations(&at) && annotations(old) != annotations(object);
+                object["metadata"]["generation"] =
+                    json!(existing + i64::from(old["spec"] != object["spec"] || annotated));
             }
         }
         None => {
@@ -90,16 +109,34 @@ fn set_server_fields(object: &mut Value, old: Option<&Value>) {
 }
 
 fn annotations(object: &Value) -> Option<&serde_json::Map<String, Value>> {
-    object["metadata"]["annotations"].as_object().filter(|annotations| !annotations.is_empty())
+    object["metadata"]["annotations"]
+        .as_object()
+        .filter(|annotations| !annotations.is_empty())
 }
 
-fn check_fence(at: &ObjectRef, namespace: Option<&Value>, old: Option<&Value>, new: &Value) -> PortResult<()> {
-    let Some(new) = stamp::token(new) else { return Err(refused(at, "the write has no fencing token")) };
+fn check_fence(
+    at: &ObjectRef,
+    namespace: Option<&Value>,
+    old: Option<&Value>,
+    new: &Value,
+) -> PortResult<()> {
+    let Some(new) = stamp::token(new) else {
+        return Err(refused(at, "the write has no fencing token"));
+    };
     if old.and_then(stamp::token).is_some_and(|old| new < old) {
-        return Err(refused(at, "the fencing token is lower than one already accepted"));
+        return Err(refused(
+            at,
+            "the fencing token is lower than one already accepted",
+        ));
     }
-    if namespace.and_then(stamp::token).is_some_and(|fence| new < fence) {
-        return Err(refused(at, "the fencing token is lower than the fence of the namespace"));
+    if namespace
+        .and_then(stamp::token)
+        .is_some_and(|fence| new < fence)
+    {
+        return Err(refused(
+            at,
+            "the fencing token is lower than the fence of the namespace",
+        ));
     }
     Ok(())
 }
@@ -114,18 +151,30 @@ fn label(at: &ObjectRef) -> String {
 
 impl Objects for InMemoryObjects {
     async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
-        self.read(at).ok_or_else(|| PortError::NotFound { what: label(at) })
+        self.read(at)
+            .ok_or_else(|| PortError::NotFound { what: label(at) })
     }
 
     async fn list(&self, kind: Kind, namespace: Option<&str>) -> PortResult<Vec<Value>> {
         let state = self.lock();
-        let wanted = |at: &ObjectRef| at.kind == kind.as_str() && namespace.is_none_or(|namespace| at.namespace == namespace);
-        Ok(state.objects.iter().filter(|(at, _)| wanted(at)).map(|(_, object)| object.clone()).collect())
+        let wanted = |at: &ObjectRef| {
+            at.kind == kind.as_str() && namespace.is_none_or(|namespace| at.namespace == namespace)
+        };
+        Ok(state
+            .objects
+            .iter()
+            .filter(|(at, _)| wanted(at))
+            .map(|(_, object)| object.clone())
+            .collect())
     }
 
     async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
         let mut state = self.lock();
-        let old = state.objects.get(at).cloned().ok_or_else(|| PortError::NotFound { what: label(at) })?;
+        let old = state
+            .objects
+            .get(at)
+            .cloned()
+            .ok_or_else(|| PortError::NotFound { what: label(at) })?;
         let condition = patch.pointer("/metadata/resourceVersion");
         if condition.is_some_and(|version| *version != old["metadata"]["resourceVersion"]) {
             return Err(PortError::Conflict { what: label(at) });
@@ -134,7 +183,11 @@ impl Objects for InMemoryObjects {
         merge(&mut new, patch);
         check_fence(at, state.namespace_of(at), Some(&old), &new)?;
         set_server_fields(&mut new, Some(&old));
-        Ok(if mode == Mode::Commit { state.store(at, new) } else { new })
+        Ok(if mode == Mode::Commit {
+            state.store(at, new)
+        } else {
+            new
+        })
     }
 
     async fn create(&self, at: &ObjectRef, object: &Value, mode: Mode) -> PortResult<Value> {
@@ -145,7 +198,11 @@ impl Objects for InMemoryObjects {
         let mut new = object.clone();
         check_fence(at, state.namespace_of(at), None, &new)?;
         set_server_fields(&mut new, None);
-        Ok(if mode == Mode::Commit { state.store(at, new) } else { new })
+        Ok(if mode == Mode::Commit {
+            state.store(at, new)
+        } else {
+            new
+        })
     }
 
     async fn serves(&self, _kind: Kind) -> PortResult<bool> {

@@ -1,5 +1,5 @@
-//! Checks the permissions of the actuator's credentials, and whether the server enforces fences. Changes nothing: it uses access reviews
-//! and a dry run.
+//! Checks the permissions of the actuator's credentials, and whether the server enforces fences.
+//! Changes nothing: it uses access reviews and a dry run.
 
 use super::executor::Executor;
 use super::fences;
@@ -12,13 +12,15 @@ use picket_core::ports::PortResult;
 pub enum Enforcement {
     /// The server refuses them.
     Enforced,
-    /// The server accepts them, because the admission policies are missing or do not apply to these credentials.
+    /// The server accepts them, because the admission policies are missing or do not apply to these
+    /// credentials.
     Missing,
     /// No object exists on which the credentials can try it.
     Unknown,
 }
 
-/// The differences between the credentials and the permissions in `deploy/kubernetes/rbac.yaml`, as `verb kind`.
+/// The differences between the credentials and the permissions in `deploy/kubernetes/rbac.yaml`, as
+/// `verb kind`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rights {
     /// Permissions that actions need and the credentials lack.
@@ -79,7 +81,11 @@ impl<O: Objects> Executor<O> {
     }
 
     async fn may(&self, verb: &str, kind: Kind) -> PortResult<bool> {
-        let at = if kind == Kind::Namespace { Kind::namespace(ANY) } else { kind.named(ANY, ANY) };
+        let at = if kind == Kind::Namespace {
+            Kind::namespace(ANY)
+        } else {
+            kind.named(ANY, ANY)
+        };
         self.objects().may(verb, &at).await
     }
 
@@ -89,15 +95,27 @@ impl<O: Objects> Executor<O> {
     /// When the server does not answer.
     pub async fn enforcement(&self) -> PortResult<Enforcement> {
         let deployments = self.objects().list(Kind::Deployment, None).await?;
-        let Some(deployment) = deployments.iter().find(|deployment| plan::unmanaged_reason(deployment).is_none()) else {
+        let Some(deployment) = deployments
+            .iter()
+            .find(|deployment| plan::unmanaged_reason(deployment).is_none())
+        else {
             return Ok(Enforcement::Unknown);
         };
-        let text = |pointer: &str| deployment.pointer(pointer).and_then(serde_json::Value::as_str).unwrap_or_default();
+        let text = |pointer: &str| {
+            deployment
+                .pointer(pointer)
+                .and_then(serde_json::Value::as_str)
+                .unwrap_or_default()
+        };
         let at = Kind::Deployment.named(text("/metadata/namespace"), text("/metadata/name"));
         if !self.objects().may("patch", &at).await? {
             return Ok(Enforcement::Unknown);
         }
         let refused = fences::is_refused(self.objects(), &at, serde_json::Value::Null).await?;
-        Ok(if refused { Enforcement::Enforced } else { Enforcement::Missing })
+        Ok(if refused {
+            Enforcement::Enforced
+        } else {
+            Enforcement::Missing
+        })
     }
 }

@@ -1,4 +1,5 @@
-//! Reads the last log lines of containers that ended, because often only these lines show the cause.
+//! Reads the last log lines of containers that ended, because often only these lines show the
+//! cause.
 
 use super::ApiObjects;
 use picket_inventory::{ContainerLog, ListedProblem, Subject};
@@ -16,12 +17,21 @@ pub struct LastLines(BTreeMap<Subject, (ContainerLog, Vec<String>)>);
 impl LastLines {
     /// Reads the missing logs that these problems refer to, and drops all others.
     pub async fn update(&mut self, objects: &ApiObjects, listed: &[&ListedProblem]) {
-        let wanted: BTreeMap<Subject, ContainerLog> =
-            listed.iter().filter_map(|listed| Some((listed.problem.workload.clone(), listed.problem.log.clone()?))).collect();
-        self.0.retain(|workload, (log, _)| wanted.get(workload) == Some(log));
-        let missing = wanted.into_iter().filter(|(workload, _)| !self.0.contains_key(workload)).take(LOGS_MAX);
+        let wanted: BTreeMap<Subject, ContainerLog> = listed
+            .iter()
+            .filter_map(|listed| {
+                Some((listed.problem.workload.clone(), listed.problem.log.clone()?))
+            })
+            .collect();
+        self.0
+            .retain(|workload, (log, _)| wanted.get(workload) == Some(log));
+        let missing = wanted
+            .into_iter()
+            .filter(|(workload, _)| !self.0.contains_key(workload))
+            .take(LOGS_MAX);
         let read = missing.map(|(workload, log)| async move {
-            // Many roles do not allow this. Without the lines, the rest of the report is sufficient.
+            // Many roles do not allow this. Without the lines, the rest of the report is
+            // sufficient.
             let lines = objects.last_lines(&log, LINES).await.unwrap_or_default();
             (workload, (log, lines))
         });

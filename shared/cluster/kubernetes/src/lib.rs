@@ -1,9 +1,11 @@
 //! Executes actions on Kubernetes (`RemediationExecutor`) and reads the cluster (`ClusterReader`).
 //!
-//! `plan` defines the effect of each action. A single `Executor` applies it through the port `Objects`, which has two implementations: the
-//! API server (`ApiObjects`, with the `kube` crate) and memory (`InMemoryObjects`). Both pass the same conformance suite.
+//! `plan` defines the effect of each action. A single `Executor` applies it through the port
+//! `Objects`, which has two implementations: the API server (`ApiObjects`, with the `kube` crate)
+//! and memory (`InMemoryObjects`). Both pass the same conformance suite.
 //!
-//! Architecture invariant: every write is one compare-and-set on the version read before the claim, and is never repeated [M3, M4].
+//! Architecture invariant: every write is one compare-and-set on the version read before the claim,
+//! and is never repeated [M3, M4].
 
 mod account;
 mod api;

@@ -1,5 +1,6 @@
-//! Applies a namespace's `LimitRange` objects to the pods of a workload: they set missing values and refuse pods outside their bounds. The
-//! API server accepts a change of the workload in any case, and the rollout then hangs.
+//! Applies a namespace's `LimitRange` objects to the pods of a workload: they set missing values
+//! and refuse pods outside their bounds. The API server accepts a change of the workload in any
+//! case, and the rollout then hangs.
 
 use super::footprint::list;
 use picket_core::quantity;
@@ -9,10 +10,16 @@ use serde_json::{Value, json};
 pub(super) fn with_defaults(ranges: &[Value], workload: &Value) -> Value {
     let mut workload = workload.clone();
     for name in ["initContainers", "containers"] {
-        let containers = workload.pointer_mut("/spec/template/spec").and_then(|spec| spec.get_mut(name)?.as_array_mut());
+        let containers = workload
+            .pointer_mut("/spec/template/spec")
+            .and_then(|spec| spec.get_mut(name)?.as_array_mut());
         for container in containers.into_iter().flatten() {
-            // A missing request defaults to the container's own limit before any `LimitRange` applies.
-            let own = container.pointer("/resources/limits").cloned().unwrap_or_default();
+            // A missing request defaults to the container's own limit before any `LimitRange`
+            // applies.
+            let own = container
+                .pointer("/resources/limits")
+                .cloned()
+                .unwrap_or_default();
             fill(container, "requests", &own);
             for item in items(ranges, "Container") {
                 fill(container, "limits", &item["default"]);
@@ -25,7 +32,10 @@ pub(super) fn with_defaults(ranges: &[Value], workload: &Value) -> Value {
 
 fn fill(container: &mut Value, part: &str, defaults: &Value) {
     for (resource, amount) in defaults.as_object().into_iter().flatten() {
-        if container.pointer(&format!("/resources/{part}/{resource}")).is_none_or(Value::is_null) {
+        if container
+            .pointer(&format!("/resources/{part}/{resource}"))
+            .is_none_or(Value::is_null)
+        {
             if !container["resources"][part].is_object() {
                 container["resources"][part] = json!({});
             }
@@ -34,29 +44,47 @@ fn fill(container: &mut Value, part: &str, defaults: &Value) {
     }
 }
 
-/// Returns the reason why the server would refuse the pods of this workload, or `None` if it accepts them. Expects the result of
-/// [`with_defaults`].
+/// Returns the reason why the server would refuse the pods of this workload, or `None` if it
+/// accepts them. Expects the result of [`with_defaults`].
 pub(super) fn violation(ranges: &[Value], workload: &Value) -> Option<String> {
     let spec = workload.pointer("/spec/template/spec")?;
     let containers = || list(spec, "initContainers").chain(list(spec, "containers"));
     let of_containers = items(ranges, "Container").find_map(|item| {
         let bounds = bounds(item);
         containers().find_map(|container| {
-            let requested = |part: &str, resource: &str| quantity::of(container.pointer(&format!("/resources/{part}/{resource}"))?);
+            let requested = |part: &str, resource: &str| {
+                quantity::of(container.pointer(&format!("/resources/{part}/{resource}"))?)
+            };
             let name = container["name"].as_str().unwrap_or_default();
-            bounds.iter().find_map(|bound| bound.violation(requested)).map(|why| format!("container {name}: {why}"))
+            bounds
+                .iter()
+                .find_map(|bound| bound.violation(requested))
+                .map(|why| format!("container {name}: {why}"))
         })
     });
     of_containers.or_else(|| {
         let amounts = super::footprint::pod_resources(workload);
-        let requested =
-            |part: &str, resource: &str| amounts.get(format!("{part}.{resource}").as_str()).copied().filter(|amount| *amount > 0.0);
-        items(ranges, "Pod").flat_map(bounds).find_map(|bound| bound.violation(requested)).map(|why| format!("one pod: {why}"))
+        let requested = |part: &str, resource: &str| {
+            amounts
+                .get(format!("{part}.{resource}").as_str())
+                .copied()
+                .filter(|amount| *amount > 0.0)
+        };
+        items(ranges, "Pod")
+            .flat_map(bounds)
+            .find_map(|bound| bound.violation(requested))
+            .map(|why| format!("one pod: {why}"))
     })
 }
 
 fn items<'a>(ranges: &'a [Value], wanted: &'static str) -> impl Iterator<Item = &'a Value> {
-    let all = ranges.iter().flat_map(|range| range.pointer("/spec/limits").and_then(Value::as_array).into_iter().flatten());
+    let all = ranges.iter().flat_map(|range| {
+        range
+            .pointer("/spec/limits")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+    });
     all.filter(move |item| item["type"] == wanted)
 }
 
@@ -69,26 +97,59 @@ struct Bound<'a> {
 
 fn bounds(item: &Value) -> Vec<Bound<'_>> {
     let of = |key: &str, is_upper: bool| {
-        let declared = item.get(key).and_then(Value::as_object).into_iter().flatten();
-        declared.map(move |(resource, amount)| Bound { resource, amount, is_upper }).collect::<Vec<_>>()
+        let declared = item
+            .get(key)
+            .and_then(Value::as_object)
+            .into_iter()
+            .flatten();
+        declared
+            .map(move |(resource, amount)| Bound {
+                resource,
+                amount,
+                is_upper,
+            })
+            .collect::<Vec<_>>()
     };
-    of("min", false).into_iter().chain(of("max", true)).collect()
+    of("min", false)
+        .into_iter()
+        .chain(of("max", true))
+        .collect()
 }
 
 impl Bound<'_> {
     fn violation(&self, requested: impl Fn(&str, &str) -> Option<f64>) -> Option<String> {
-        let Self { resource, amount, is_upper } = self;
+        let Self {
+            resource,
+            amount,
+            is_upper,
+        } = self;
         let bound = quantity::of(amount)?;
-        // An upper bound requires that the pod has a limit, and a lower bound requires that it has a request.
+        // An upper bound requires that the pod has a limit, and a lower bound requires that it has
+        // a request.
         let required = if *is_upper { "limits" } else { "requests" };
         let word = if *is_upper { "at most" } else { "at least" };
-        let amount = amount.as_str().map_or_else(|| amount.to_string(), ToOwned::to_owned);
+        let amount = amount
+            .as_str()
+            .map_or_else(|| amount.to_string(), ToOwned::to_owned);
         if requested(required, resource).is_none() {
-            return Some(format!("the namespace's LimitRange allows {word} {amount} of {resource}, but no value is set"));
+            return Some(format!(
+                "the namespace's LimitRange allows {word} {amount} of {resource}, but no value is \
+                 set"
+            ));
         }
-        let out = |requested: f64| if *is_upper { requested > bound } else { requested < bound };
-        let is_broken = ["requests", "limits"].into_iter().filter_map(|part| requested(part, resource)).any(out);
-        is_broken.then(|| format!("the namespace's LimitRange allows {word} {amount} of {resource}"))
+        let out = |requested: f64| {
+            if *is_upper {
+                requested > bound
+            } else {
+                requested < bound
+            }
+        };
+        let is_broken = ["requests", "limits"]
+            .into_iter()
+            .filter_map(|part| requested(part, resource))
+            .any(out);
+        is_broken
+            .then(|| format!("the namespace's LimitRange allows {word} {amount} of {resource}"))
     }
 }
 
@@ -107,35 +168,73 @@ mod tests {
     /// A real server gave the same results for pods in a namespace with this `LimitRange`.
     #[test]
     fn rejects_same_pods_as_api_server() {
-        let ranges = range(&json!({"type": "Container", "max": {"memory": "1Gi"}, "min": {"memory": "16Mi"},
-            "default": {"memory": "256Mi"}, "defaultRequest": {"memory": "128Mi"}}));
-        let violation = |resources: Value| violation(&ranges, &with_defaults(&ranges, &workload(&resources)));
+        let ranges = range(
+            &json!({"type": "Container", "max": {"memory": "1Gi"}, "min": {"memory": "16Mi"},
+            "default": {"memory": "256Mi"}, "defaultRequest": {"memory": "128Mi"}}),
+        );
+        let violation =
+            |resources: Value| violation(&ranges, &with_defaults(&ranges, &workload(&resources)));
         assert_eq!(violation(json!({})), None);
         assert_eq!(violation(json!({"limits": {"memory": "1Gi"}})), None);
         let message = violation(json!({"limits": {"memory": "2Gi"}})).unwrap();
-        assert_eq!(message, "container cart: the namespace's LimitRange allows at most 1Gi of memory");
-        assert!(violation(json!({"limits": {"memory": "8Mi"}})).unwrap().contains("at least 16Mi"));
-        assert!(violation(json!({"limits": {"memory": "8Mi"}, "requests": {"memory": "8Mi"}})).is_some());
+        assert_eq!(
+            message,
+            "container cart: the namespace's LimitRange allows at most 1Gi of memory"
+        );
+        assert!(
+            violation(json!({"limits": {"memory": "8Mi"}}))
+                .unwrap()
+                .contains("at least 16Mi")
+        );
+        assert!(
+            violation(json!({"limits": {"memory": "8Mi"}, "requests": {"memory": "8Mi"}}))
+                .is_some()
+        );
     }
 
     #[test]
     fn applies_defaults_to_missing_values() {
-        let ranges =
-            range(&json!({"type": "Container", "default": {"memory": "256Mi", "cpu": "1"}, "defaultRequest": {"memory": "128Mi"}}));
+        let ranges = range(
+            &json!({"type": "Container", "default": {"memory": "256Mi", "cpu": "1"}, "defaultRequest": {"memory": "128Mi"}}),
+        );
         let resources = |given: Value| {
-            with_defaults(&ranges, &workload(&given)).pointer("/spec/template/spec/containers/0/resources").cloned().unwrap()
+            with_defaults(&ranges, &workload(&given))
+                .pointer("/spec/template/spec/containers/0/resources")
+                .cloned()
+                .unwrap()
         };
-        assert_eq!(resources(Value::Null), json!({"limits": {"memory": "256Mi", "cpu": "1"}, "requests": {"memory": "128Mi"}}));
+        assert_eq!(
+            resources(Value::Null),
+            json!({"limits": {"memory": "256Mi", "cpu": "1"}, "requests": {"memory": "128Mi"}})
+        );
         let given = json!({"limits": {"memory": "64Mi"}});
-        assert_eq!(resources(given), json!({"limits": {"memory": "64Mi", "cpu": "1"}, "requests": {"memory": "64Mi"}}));
-        assert_eq!(with_defaults(&[], &workload(&json!({}))), workload(&json!({})), "nothing to fill in");
+        assert_eq!(
+            resources(given),
+            json!({"limits": {"memory": "64Mi", "cpu": "1"}, "requests": {"memory": "64Mi"}})
+        );
+        assert_eq!(
+            with_defaults(&[], &workload(&json!({}))),
+            workload(&json!({})),
+            "nothing to fill in"
+        );
     }
 
     #[test]
     fn pod_bounds_apply_to_whole_pod() {
         let ranges = range(&json!({"type": "Pod", "max": {"memory": "1Gi"}}));
-        assert_eq!(violation(&ranges, &workload(&json!({"limits": {"memory": "1Gi"}}))), None);
-        assert!(violation(&ranges, &workload(&json!({"limits": {"memory": "1025Mi"}}))).unwrap().starts_with("one pod"));
-        assert!(violation(&ranges, &workload(&json!({}))).unwrap().contains("no value is set"));
+        assert_eq!(
+            violation(&ranges, &workload(&json!({"limits": {"memory": "1Gi"}}))),
+            None
+        );
+        assert!(
+            violation(&ranges, &workload(&json!({"limits": {"memory": "1025Mi"}})))
+                .unwrap()
+                .starts_with("one pod")
+        );
+        assert!(
+            violation(&ranges, &workload(&json!({})))
+                .unwrap()
+                .contains("no value is set")
+        );
     }
 }

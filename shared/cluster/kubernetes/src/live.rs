@@ -1,5 +1,6 @@
-//! Tests with the controllers of a cluster: always in a simulated one, and also in a real one if `PICKET_TEST_KUBECONFIG` names an
-//! administrator's kubeconfig. The real cluster needs Picket's manifests. The tests create their own namespaces there and delete them.
+//! Tests with the controllers of a cluster: always in a simulated one, and also in a real one if
+//! `PICKET_TEST_KUBECONFIG` names an administrator's kubeconfig. The real cluster needs Picket's
+//! manifests. The tests create their own namespaces there and delete them.
 
 use super::objects::{Kind, Mode, Objects as _};
 use super::server_tests::SimulatedServer;
@@ -37,8 +38,19 @@ impl Fixture {
     async fn simulated() -> Self {
         let world = SimulatedServer::new();
         let cluster = world.cluster();
-        let service = cluster.lock().unwrap().service_ids().into_iter().find(|service| service.name == "cart").unwrap();
-        let scene = Self { admin: world.admin(), actuator: world.objects("writes"), service, simulated: Some(cluster) };
+        let service = cluster
+            .lock()
+            .unwrap()
+            .service_ids()
+            .into_iter()
+            .find(|service| service.name == "cart")
+            .unwrap();
+        let scene = Self {
+            admin: world.admin(),
+            actuator: world.objects("writes"),
+            service,
+            simulated: Some(cluster),
+        };
         assert_eq!(scene.apply("512Mi", true).await.0, 200);
         scene.rolled_out().await;
         scene
@@ -60,9 +72,19 @@ impl Fixture {
         assert_eq!(code, 201, "are picket's manifests applied? {token}");
         let token = token["status"]["token"].as_str().unwrap().to_owned();
         let actuator = client_of(kubeconfig, Some(token)).await;
-        let scene = Self { admin, actuator: ApiObjects::new(actuator, TIMEOUT_MS), service, simulated: None };
+        let scene = Self {
+            admin,
+            actuator: ApiObjects::new(actuator, TIMEOUT_MS),
+            service,
+            simulated: None,
+        };
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": scene.service.namespace}});
-        assert_eq!(send_request(&scene.admin, "POST", "/api/v1/namespaces", JSON, &namespace).await.0, 201);
+        assert_eq!(
+            send_request(&scene.admin, "POST", "/api/v1/namespaces", JSON, &namespace)
+                .await
+                .0,
+            201
+        );
         assert_eq!(scene.apply("512Mi", false).await.0, 201);
         scene.rolled_out().await;
         scene
@@ -78,12 +100,21 @@ impl Fixture {
         let container = json!({"name": self.service.name, "image": "registry.local/cart:v1", "resources": {"limits": { "memory": memory }, "requests": {"memory": "256Mi"}}});
         let manifest = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": self.service.name, "namespace": self.service.namespace},
             "spec": {"replicas": 4, "selector": { "matchLabels": labels }, "template": {"metadata": { "labels": labels }, "spec": {"containers": [container]}}}});
-        let path = self.path("/apis/apps/v1", &format!("deployments/{}?fieldManager=helm&force={force}", self.service.name));
+        let path = self.path(
+            "/apis/apps/v1",
+            &format!(
+                "deployments/{}?fieldManager=helm&force={force}",
+                self.service.name
+            ),
+        );
         send_request(&self.admin, "PATCH", &path, APPLY, &manifest).await
     }
 
     async fn deployment(&self) -> Value {
-        self.actuator.get(&Kind::Deployment.named(&self.service.namespace, &self.service.name)).await.unwrap()
+        self.actuator
+            .get(&Kind::Deployment.named(&self.service.namespace, &self.service.name))
+            .await
+            .unwrap()
     }
 
     /// Waits until the rollout is complete.
@@ -97,18 +128,29 @@ impl Fixture {
                     cluster.advance(next);
                 }
                 let deployment = self.deployment().await;
-                let is_ready = deployment["status"]["readyReplicas"] == deployment["spec"]["replicas"];
+                let is_ready =
+                    deployment["status"]["readyReplicas"] == deployment["spec"]["replicas"];
                 if is_ready && !rollout::is_in_progress(&deployment) {
                     return deployment;
                 }
                 if self.simulated.is_none() {
                     let version = deployment["metadata"]["resourceVersion"].as_str().unwrap();
-                    let mut events = admin.watch(Kind::Deployment, Some(&self.service.namespace), version, ROLLOUT_MAX).await.unwrap();
+                    let mut events = admin
+                        .watch(
+                            Kind::Deployment,
+                            Some(&self.service.namespace),
+                            version,
+                            ROLLOUT_MAX,
+                        )
+                        .await
+                        .unwrap();
                     drop(events.next().await);
                 }
             }
         };
-        tokio::time::timeout(ROLLOUT_MAX, done).await.expect("the rollout ends")
+        tokio::time::timeout(ROLLOUT_MAX, done)
+            .await
+            .expect("the rollout ends")
     }
 
     fn executor(&self) -> Executor<ApiObjects> {
@@ -116,13 +158,22 @@ impl Fixture {
     }
 
     fn work(&self, remediation: Remediation) -> Work {
-        Work::Do { action: Action { service: self.service.clone(), remediation } }
+        Work::Do {
+            action: Action {
+                service: self.service.clone(),
+                remediation,
+            },
+        }
     }
 
     async fn act(&self, entry: &str, token: u64, work: &Work) -> Receipt {
         for _ in 0..5 {
             let before = self.executor().prepare(work).await.unwrap();
-            match self.executor().execute(&claimed(entry, work, token), &before, NOW).await {
+            match self
+                .executor()
+                .execute(&claimed(entry, work, token), &before, NOW)
+                .await
+            {
                 // A controller updated the status first.
                 Err(PortError::Conflict { .. }) => {}
                 answer => return answer.unwrap(),
@@ -133,7 +184,14 @@ impl Fixture {
 
     async fn end(self) {
         if self.simulated.is_none() {
-            send_request(&self.admin, "DELETE", &format!("/api/v1/namespaces/{}", self.service.namespace), JSON, &Value::Null).await;
+            send_request(
+                &self.admin,
+                "DELETE",
+                &format!("/api/v1/namespaces/{}", self.service.namespace),
+                JSON,
+                &Value::Null,
+            )
+            .await;
         }
     }
 }
@@ -141,81 +199,187 @@ impl Fixture {
 /// Returns a client for the kubeconfig, optionally with another token.
 async fn client_of(kubeconfig: &str, token: Option<String>) -> kube::Client {
     let read = kube::config::Kubeconfig::read_from(kubeconfig).unwrap();
-    let mut config = kube::Config::from_custom_kubeconfig(read, &Default::default()).await.unwrap();
+    let mut config = kube::Config::from_custom_kubeconfig(read, &Default::default())
+        .await
+        .unwrap();
     config.default_retry = false;
     if let Some(token) = token {
-        config.auth_info = kube::config::AuthInfo { token: Some(token.into()), ..Default::default() };
+        config.auth_info = kube::config::AuthInfo {
+            token: Some(token.into()),
+            ..Default::default()
+        };
     }
     kube::Client::try_from(config).unwrap()
 }
 
-async fn send_request(client: &kube::Client, method: &str, path: &str, content_type: &str, body: &Value) -> (u16, Value) {
-    let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
-    let request = Request::builder().method(method).uri(path).header("content-type", content_type).body(body.into()).unwrap();
+async fn send_request(
+    client: &kube::Client,
+    method: &str,
+    path: &str,
+    content_type: &str,
+    body: &Value,
+) -> (u16, Value) {
+    let body = if body.is_null() {
+        Vec::new()
+    } else {
+        body.to_string().into_bytes()
+    };
+    let request = Request::builder()
+        .method(method)
+        .uri(path)
+        .header("content-type", content_type)
+        .body(body.into())
+        .unwrap();
     let response = client.send(request).await.unwrap();
     let code = response.status().as_u16();
     let text = response.into_body().collect_bytes().await.unwrap();
-    (code, serde_json::from_slice(&text).unwrap_or_else(|_| json!(String::from_utf8_lossy(&text))))
+    (
+        code,
+        serde_json::from_slice(&text).unwrap_or_else(|_| json!(String::from_utf8_lossy(&text))),
+    )
 }
 
 fn memory_limit(mebibytes: u64) -> Remediation {
-    Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: mebibytes << 20 }
+    Remediation::SetMemoryLimit {
+        container: "cart".into(),
+        limit_bytes: mebibytes << 20,
+    }
 }
 
 async fn fence_allows_later_actions(scene: &Fixture) {
     let (executor, restart) = (scene.executor(), scene.work(Remediation::RolloutRestart));
     let before = executor.prepare(&restart).await.unwrap();
     executor.fence(&restart, FencingToken(5)).await.unwrap();
-    let proof = executor.prove(&"act-1".into(), FencingToken(4), &restart, &before, NOW).await.unwrap();
+    let proof = executor
+        .prove(&"act-1".into(), FencingToken(4), &restart, &before, NOW)
+        .await
+        .unwrap();
     assert_eq!(proof, Proof::Absence, "a fence has changed nothing");
     scene.act("act-2", 6, &restart).await;
     executor.fence(&restart, FencingToken(7)).await.unwrap();
-    assert!(!rollout::is_foreign(&scene.deployment().await), "it is still picket's rollout");
+    assert!(
+        !rollout::is_foreign(&scene.deployment().await),
+        "it is still picket's rollout"
+    );
     let rolled_out = scene.rolled_out().await;
-    assert!(stamp::read(&rolled_out, "kubernetes.io/change-cause").unwrap().ends_with("(act-2)"), "{rolled_out}");
+    assert!(
+        stamp::read(&rolled_out, "kubernetes.io/change-cause")
+            .unwrap()
+            .ends_with("(act-2)"),
+        "{rolled_out}"
+    );
 }
 
 async fn helm_and_kubectl_still_work(scene: &Fixture) {
-    let limit = |deployment: &Value| deployment.pointer("/spec/template/spec/containers/0/resources/limits/memory").cloned().unwrap();
+    let limit = |deployment: &Value| {
+        deployment
+            .pointer("/spec/template/spec/containers/0/resources/limits/memory")
+            .cloned()
+            .unwrap()
+    };
     scene.act("act-1", 11, &scene.work(memory_limit(768))).await;
     let made = scene.rolled_out().await;
     assert_eq!(limit(&made), "768Mi");
     let (code, applied) = scene.apply("512Mi", false).await;
-    assert_eq!((code, limit(&applied)), (200, json!("512Mi")), "without force, after an act: {applied}");
+    assert_eq!(
+        (code, limit(&applied)),
+        (200, json!("512Mi")),
+        "without force, after an act: {applied}"
+    );
     scene.rolled_out().await;
 
     let raise = scene.work(memory_limit(640));
     let receipt = scene.act("act-2", 12, &raise).await;
     scene.rolled_out().await;
-    let undo = Work::Undo { action: raise.action().clone(), receipt };
+    let undo = Work::Undo {
+        action: raise.action().clone(),
+        receipt,
+    };
     scene.act("act-3", 13, &undo).await;
     assert_eq!(limit(&scene.rolled_out().await), "512Mi");
-    assert_eq!(scene.apply("600Mi", false).await.0, 200, "without force, after an undo");
+    assert_eq!(
+        scene.apply("600Mi", false).await.0,
+        200,
+        "without force, after an undo"
+    );
     scene.rolled_out().await;
 
-    // This is the request of `kubectl rollout undo`: it restores the template and the annotations of the previous revision, including the
-    // token.
+    // This is the request of `kubectl rollout undo`: it restores the template and the annotations
+    // of the previous revision, including the token.
     let sets = scene.path("/apis/apps/v1", "replicasets");
     let (_, sets) = send_request(&scene.admin, "GET", &sets, JSON, &Value::Null).await;
-    let older = |set: &&Value| set.pointer("/spec/template/spec/containers/0/resources/limits/memory") == Some(&json!("768Mi"));
-    let older = sets["items"].as_array().unwrap().iter().find(older).unwrap();
-    let (mut template, annotations) = (older["spec"]["template"].clone(), &older["metadata"]["annotations"]);
-    template["metadata"]["labels"].as_object_mut().unwrap().remove("pod-template-hash");
+    let older = |set: &&Value| {
+        set.pointer("/spec/template/spec/containers/0/resources/limits/memory")
+            == Some(&json!("768Mi"))
+    };
+    let older = sets["items"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(older)
+        .unwrap();
+    let (mut template, annotations) = (
+        older["spec"]["template"].clone(),
+        &older["metadata"]["annotations"],
+    );
+    template["metadata"]["labels"]
+        .as_object_mut()
+        .unwrap()
+        .remove("pod-template-hash");
     let undo = json!([{"op": "replace", "path": "/spec/template", "value": template},
         {"op": "replace", "path": "/metadata/annotations", "value": annotations}]);
-    let path = scene.path("/apis/apps/v1", &format!("deployments/{}", scene.service.name));
-    let (code, undone) = send_request(&scene.admin, "PATCH", &path, "application/json-patch+json", &undo).await;
+    let path = scene.path(
+        "/apis/apps/v1",
+        &format!("deployments/{}", scene.service.name),
+    );
+    let (code, undone) = send_request(
+        &scene.admin,
+        "PATCH",
+        &path,
+        "application/json-patch+json",
+        &undo,
+    )
+    .await;
     assert_eq!(code, 200, "{undone}");
     assert!(!rollout::is_by_picket(&undone), "it has an old stamp");
     scene.rolled_out().await;
-    scene.act("act-4", 14, &scene.work(Remediation::RolloutRestart)).await;
+    scene
+        .act("act-4", 14, &scene.work(Remediation::RolloutRestart))
+        .await;
 }
 
 async fn action_creates_event(scene: &Fixture) {
-    scene.act("act-1", 21, &scene.work(Remediation::Scale { replicas: 5, from: 4 })).await;
-    let (_, events) = send_request(&scene.admin, "GET", &scene.path("/api/v1", "events"), JSON, &Value::Null).await;
-    let recorded = events["items"].as_array().unwrap().iter().find(|event| event["reason"] == "PicketActed").unwrap();
-    assert!(recorded["message"].as_str().unwrap().ends_with("from 4 to 5 replicas (act-1)"), "{recorded}");
+    scene
+        .act(
+            "act-1",
+            21,
+            &scene.work(Remediation::Scale {
+                replicas: 5,
+                from: 4,
+            }),
+        )
+        .await;
+    let (_, events) = send_request(
+        &scene.admin,
+        "GET",
+        &scene.path("/api/v1", "events"),
+        JSON,
+        &Value::Null,
+    )
+    .await;
+    let recorded = events["items"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|event| event["reason"] == "PicketActed")
+        .unwrap();
+    assert!(
+        recorded["message"]
+            .as_str()
+            .unwrap()
+            .ends_with("from 4 to 5 replicas (act-1)"),
+        "{recorded}"
+    );
     assert_eq!(recorded["involvedObject"]["name"], "cart");
 }
 
@@ -223,22 +387,60 @@ async fn action_creates_event(scene: &Fixture) {
 async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
     let refused = async |remediation: Remediation, wanted: &str| {
         let answer = scene.executor().prepare(&scene.work(remediation)).await;
-        assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains(wanted)), "{wanted}: {answer:?}");
+        assert!(
+            matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains(wanted)),
+            "{wanted}: {answer:?}"
+        );
     };
     let range = json!({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "team"}, "spec": {"limits": [{"type": "Container", "max": {"memory": "600Mi"}}]}});
-    assert_eq!(send_request(&scene.admin, "POST", &scene.path("/api/v1", "limitranges"), JSON, &range).await.0, 201);
+    assert_eq!(
+        send_request(
+            &scene.admin,
+            "POST",
+            &scene.path("/api/v1", "limitranges"),
+            JSON,
+            &range
+        )
+        .await
+        .0,
+        201
+    );
     refused(memory_limit(700), "at most 600Mi").await;
     let at = Kind::Deployment.named(&scene.service.namespace, &scene.service.name);
     let admin = ApiObjects::new(scene.admin.clone(), TIMEOUT_MS);
     let full = 262_144 - 1500;
-    admin.patch(&at, &json!({"metadata": {"annotations": {"notes": "x".repeat(full)}}}), Mode::Commit).await.unwrap();
+    admin
+        .patch(
+            &at,
+            &json!({"metadata": {"annotations": {"notes": "x".repeat(full)}}}),
+            Mode::Commit,
+        )
+        .await
+        .unwrap();
     scene.rolled_out().await;
-    let answer = scene.executor().prepare(&scene.work(Remediation::RolloutRestart)).await;
+    let answer = scene
+        .executor()
+        .prepare(&scene.work(Remediation::RolloutRestart))
+        .await;
     assert!(answer.is_ok(), "there is still room: {answer:?}");
-    admin.patch(&at, &json!({"metadata": {"annotations": {"notes": "x".repeat(full + 1000)}}}), Mode::Commit).await.unwrap();
+    admin
+        .patch(
+            &at,
+            &json!({"metadata": {"annotations": {"notes": "x".repeat(full + 1000)}}}),
+            Mode::Commit,
+        )
+        .await
+        .unwrap();
     scene.rolled_out().await;
     refused(Remediation::RolloutRestart, "Too long").await;
-    admin.patch(&at, &json!({"metadata": {"annotations": {"notes": null}}, "spec": {"paused": true}}), Mode::Commit).await.unwrap();
+    admin
+        .patch(
+            &at,
+            &json!({"metadata": {"annotations": {"notes": null}}, "spec": {"paused": true}}),
+            Mode::Commit,
+        )
+        .await
+        .unwrap();
     refused(Remediation::RolloutRestart, "it is paused").await;
 }
 
@@ -261,4 +463,9 @@ macro_rules! scenes {
     };
 }
 
-scenes!(fence_allows_later_actions, helm_and_kubectl_still_work, action_creates_event, refuses_rollouts_that_would_hang);
+scenes!(
+    fence_allows_later_actions,
+    helm_and_kubectl_still_work,
+    action_creates_event,
+    refuses_rollouts_that_would_hang
+);

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Namespace {
     objects: BTreeMap<Kind, BTreeMap<String, Value>>,
-    /// Pods are stored separately in a compact form, because they are the most numerous objects and each takes kilobytes as JSON.
+    /// Pods are stored separately in a compact form, because they are the most numerous objects and
+    /// each takes kilobytes as JSON.
     pods: BTreeMap<String, Pod>,
 }
 
@@ -26,22 +27,35 @@ pub(super) struct Pod {
 
 impl Pod {
     fn read(object: &Value) -> Self {
-        let conditions = object.pointer("/status/conditions").and_then(Value::as_array);
+        let conditions = object
+            .pointer("/status/conditions")
+            .and_then(Value::as_array);
         let has_ended = matches!(text(object, "/status/phase"), Some("Succeeded" | "Failed"));
         Self {
             set: controller(object, Kind::ReplicaSet).map(ToOwned::to_owned),
             is_live: !has_ended && text(object, "/metadata/deletionTimestamp").is_none(),
-            is_ready: conditions.is_some_and(|list| list.iter().any(|c| c["type"] == "Ready" && c["status"] == "True")),
+            is_ready: conditions.is_some_and(|list| {
+                list.iter()
+                    .any(|c| c["type"] == "Ready" && c["status"] == "True")
+            }),
         }
     }
 }
 
 impl Namespace {
-    pub const KINDS: [Kind; 5] = [Kind::Deployment, Kind::Pod, Kind::ReplicaSet, Kind::HorizontalPodAutoscaler, Kind::PodDisruptionBudget];
+    pub const KINDS: [Kind; 5] = [
+        Kind::Deployment,
+        Kind::Pod,
+        Kind::ReplicaSet,
+        Kind::HorizontalPodAutoscaler,
+        Kind::PodDisruptionBudget,
+    ];
 
     /// Stores a new or changed object. Returns whether anything changed here.
     pub fn put(&mut self, kind: Kind, object: Value) -> bool {
-        let Some(name) = text(&object, "/metadata/name").map(ToOwned::to_owned) else { return false };
+        let Some(name) = text(&object, "/metadata/name").map(ToOwned::to_owned) else {
+            return false;
+        };
         if kind == Kind::Pod {
             let pod = Pod::read(&object);
             return self.pods.insert(name, pod.clone()) != Some(pod);
@@ -62,36 +76,54 @@ impl Namespace {
             self.pods.retain(|name, _| is_wanted(name));
             return self.pods.len() < before;
         }
-        let Some(objects) = self.objects.get_mut(&kind) else { return false };
+        let Some(objects) = self.objects.get_mut(&kind) else {
+            return false;
+        };
         let before = objects.len();
         objects.retain(|name, _| is_wanted(name));
         objects.len() < before
     }
 
     pub fn of(&self, kind: Kind) -> impl Iterator<Item = &Value> {
-        self.objects.get(&kind).into_iter().flat_map(BTreeMap::values)
+        self.objects
+            .get(&kind)
+            .into_iter()
+            .flat_map(BTreeMap::values)
     }
 
-    /// Returns the pods of each Deployment by its name. Pods belong to a Deployment through a `ReplicaSet`.
+    /// Returns the pods of each Deployment by its name. Pods belong to a Deployment through a
+    /// `ReplicaSet`.
     pub fn pods_by_deployment(&self) -> BTreeMap<&str, Vec<&Pod>> {
-        grouped(self.pods.values(), |pod| self.deployment_of(pod.set.as_deref()?))
+        grouped(self.pods.values(), |pod| {
+            self.deployment_of(pod.set.as_deref()?)
+        })
     }
 
     /// Returns the `ReplicaSet` objects of each Deployment by its name.
     pub fn sets_by_deployment(&self) -> BTreeMap<&str, Vec<&Value>> {
-        grouped(self.of(Kind::ReplicaSet), |set| controller(set, Kind::Deployment))
+        grouped(self.of(Kind::ReplicaSet), |set| {
+            controller(set, Kind::Deployment)
+        })
     }
 
     fn deployment_of<'a>(&'a self, set: &'a str) -> Option<&'a str> {
-        match self.objects.get(&Kind::ReplicaSet).and_then(|sets| sets.get(set)) {
+        match self
+            .objects
+            .get(&Kind::ReplicaSet)
+            .and_then(|sets| sets.get(set))
+        {
             Some(set) => controller(set, Kind::Deployment),
-            // The `ReplicaSet` no longer exists, but its last pods are still ending. Its name is the name of the Deployment plus a hash.
+            // The `ReplicaSet` no longer exists, but its last pods are still ending. Its name is
+            // the name of the Deployment plus a hash.
             None => set.rsplit_once('-').map(|(name, _)| name),
         }
     }
 }
 
-fn grouped<'a, T>(objects: impl Iterator<Item = &'a T>, owner: impl Fn(&'a T) -> Option<&'a str>) -> BTreeMap<&'a str, Vec<&'a T>> {
+fn grouped<'a, T>(
+    objects: impl Iterator<Item = &'a T>,
+    owner: impl Fn(&'a T) -> Option<&'a str>,
+) -> BTreeMap<&'a str, Vec<&'a T>> {
     let mut groups: BTreeMap<&str, Vec<&T>> = BTreeMap::new();
     for object in objects {
         if let Some(owner) = owner(object) {
@@ -103,8 +135,12 @@ fn grouped<'a, T>(objects: impl Iterator<Item = &'a T>, owner: impl Fn(&'a T) ->
 
 /// Returns the name of the owner of this kind that controls the object.
 fn controller(object: &Value, kind: Kind) -> Option<&str> {
-    let owners = object.pointer("/metadata/ownerReferences").and_then(Value::as_array)?;
-    let owner = owners.iter().find(|owner| owner["kind"] == kind.as_str() && owner["controller"] != false)?;
+    let owners = object
+        .pointer("/metadata/ownerReferences")
+        .and_then(Value::as_array)?;
+    let owner = owners
+        .iter()
+        .find(|owner| owner["kind"] == kind.as_str() && owner["controller"] != false)?;
     owner["name"].as_str()
 }
 
@@ -117,22 +153,45 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
     };
     match kind {
         Kind::ReplicaSet => {
-            // A digest is enough to compare revisions. The templates would take more memory than all other objects.
-            let template =
-                object.pointer("/spec/template").map(|template| Digest::of(revisions::normalize(template).to_string().as_bytes()));
+            // A digest is enough to compare revisions. The templates would take more memory than
+            // all other objects.
+            let template = object
+                .pointer("/spec/template")
+                .map(|template| Digest::of(revisions::normalize(template).to_string().as_bytes()));
             keep(&mut object, "", &["metadata"]);
             if let Some(Digest(template)) = template {
                 object["spec"] = json!({ "template": template });
             }
-            keep(&mut object, "/metadata", &["namespace", "name", "ownerReferences", "annotations"]);
-            keep(&mut object, "/metadata/annotations", &["deployment.kubernetes.io/revision"]);
+            keep(
+                &mut object,
+                "/metadata",
+                &["namespace", "name", "ownerReferences", "annotations"],
+            );
+            keep(
+                &mut object,
+                "/metadata/annotations",
+                &["deployment.kubernetes.io/revision"],
+            );
         }
         Kind::HorizontalPodAutoscaler => keep(&mut object, "", &["metadata", "spec"]),
         Kind::Deployment => {
-            keep(&mut object, "/spec/template/spec", &["containers", "initContainers", "priorityClassName"]);
-            for containers in ["/spec/template/spec/containers", "/spec/template/spec/initContainers"] {
+            keep(
+                &mut object,
+                "/spec/template/spec",
+                &["containers", "initContainers", "priorityClassName"],
+            );
+            for containers in [
+                "/spec/template/spec/containers",
+                "/spec/template/spec/initContainers",
+            ] {
                 if let Some(Value::Array(containers)) = object.pointer_mut(containers) {
-                    containers.iter_mut().for_each(|container| keep(container, "", &["name", "image", "resources", "restartPolicy"]));
+                    containers.iter_mut().for_each(|container| {
+                        keep(
+                            container,
+                            "",
+                            &["name", "image", "resources", "restartPolicy"],
+                        )
+                    });
                 }
             }
             if let Some(Value::Object(annotations)) = object.pointer_mut("/metadata/annotations") {
@@ -148,7 +207,9 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
         _ => {}
     }
     if let Some(Value::Array(owners)) = object.pointer_mut("/metadata/ownerReferences") {
-        owners.iter_mut().for_each(|owner| keep(owner, "", &["kind", "name", "uid", "controller"]));
+        owners
+            .iter_mut()
+            .for_each(|owner| keep(owner, "", &["kind", "name", "uid", "controller"]));
     }
     // The resource version changes with every update of a status.
     if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
@@ -160,10 +221,16 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
     object
 }
 
-/// Returns the manager and the time of an entry that covers the replicas or the template, or `None` for other entries.
+/// Returns the manager and the time of an entry that covers the replicas or the template, or `None`
+/// for other entries.
 fn reduce_managed_fields(entry: &Value) -> Option<Value> {
-    let owned = entry.pointer("/fieldsV1/f:spec").and_then(Value::as_object)?;
-    let asked: Map<String, Value> =
-        owned.keys().filter(|name| ["f:replicas", "f:template"].contains(&name.as_str())).map(|name| (name.clone(), json!({}))).collect();
+    let owned = entry
+        .pointer("/fieldsV1/f:spec")
+        .and_then(Value::as_object)?;
+    let asked: Map<String, Value> = owned
+        .keys()
+        .filter(|name| ["f:replicas", "f:template"].contains(&name.as_str()))
+        .map(|name| (name.clone(), json!({})))
+        .collect();
     (!asked.is_empty()).then(|| json!({"manager": entry["manager"], "time": entry["time"], "fieldsV1": {"f:spec": asked}}))
 }

@@ -18,15 +18,30 @@ pub enum Mode {
 
 /// A store of versioned objects. Reads return the newest version, and writes depend on a version.
 pub trait Objects: Send + Sync {
-    /// Reads the current version of one object, never from a cache. Returns `NotFound` if it does not exist.
+    /// Reads the current version of one object, never from a cache. Returns `NotFound` if it does
+    /// not exist.
     fn get(&self, at: &ObjectRef) -> impl Future<Output = PortResult<Value>> + Send;
     /// Returns all objects of a kind in a namespace, or in all.
-    fn list(&self, kind: Kind, namespace: Option<&str>) -> impl Future<Output = PortResult<Vec<Value>>> + Send;
-    /// Applies one JSON merge patch. Returns `Conflict` if `metadata.resourceVersion` in the patch is not the newest version.
-    /// Implementations MUST NOT retry it.
-    fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> impl Future<Output = PortResult<Value>> + Send;
+    fn list(
+        &self,
+        kind: Kind,
+        namespace: Option<&str>,
+    ) -> impl Future<Output = PortResult<Vec<Value>>> + Send;
+    /// Applies one JSON merge patch. Returns `Conflict` if `metadata.resourceVersion` in the patch
+    /// is not the newest version. Implementations MUST NOT retry it.
+    fn patch(
+        &self,
+        at: &ObjectRef,
+        patch: &Value,
+        mode: Mode,
+    ) -> impl Future<Output = PortResult<Value>> + Send;
     /// Creates an object. Returns `Conflict` if the name exists. Implementations MUST NOT retry it.
-    fn create(&self, at: &ObjectRef, object: &Value, mode: Mode) -> impl Future<Output = PortResult<Value>> + Send;
+    fn create(
+        &self,
+        at: &ObjectRef,
+        object: &Value,
+        mode: Mode,
+    ) -> impl Future<Output = PortResult<Value>> + Send;
     /// Returns whether the server has this kind. Only kinds of add-ons may be missing.
     fn serves(&self, kind: Kind) -> impl Future<Output = PortResult<bool>> + Send;
     /// Returns whether the credentials allow this verb on the object.

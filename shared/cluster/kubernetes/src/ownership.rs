@@ -1,8 +1,10 @@
-//! Gives up the ownership of fields that Picket has written (Kubernetes documentation, "Server-Side Apply", "Field Management").
+//! Gives up the ownership of fields that Picket has written (Kubernetes documentation, "Server-Side
+//! Apply", "Field Management").
 //!
-//! Otherwise a field that Picket changed would cause a conflict for every client that applies it later: `kubectl apply --server-side`, Helm
-//! 4, Flux. Picket therefore owns only its annotations. It does not apply an empty manifest for this, because that would delete the fields
-//! that only Picket owns.
+//! Otherwise a field that Picket changed would cause a conflict for every client that applies it
+//! later: `kubectl apply --server-side`, Helm 4, Flux. Picket therefore owns only its annotations.
+//! It does not apply an empty manifest for this, because that would delete the fields that only
+//! Picket owns.
 
 use super::api::FIELD_MANAGER;
 use super::executor::version;
@@ -18,14 +20,17 @@ const OWN: &str = "f:picket.dev/";
 
 /// Gives up the ownership of the fields that were just written. Returns the current object.
 ///
-/// This changes no field, so it is not part of the action. It may read the object again, and the action has landed even if this fails.
+/// This changes no field, so it is not part of the action. It may read the object again, and the
+/// action has landed even if this fails.
 pub(super) async fn release<O: Objects>(objects: &O, at: &ObjectRef, made: Value) -> Value {
     if at.kind == Kind::NetworkPolicy.as_str() {
         return made; // Picket owns the whole object.
     }
     let mut existing = made;
     for _ in 0..ATTEMPTS_MAX {
-        let Some(patch) = without_ownership(&existing) else { return existing };
+        let Some(patch) = without_ownership(&existing) else {
+            return existing;
+        };
         match objects.patch(at, &patch, Mode::Commit).await {
             Ok(object) => return object,
             Err(PortError::Conflict { .. }) => match objects.get(at).await {
@@ -41,18 +46,23 @@ pub(super) async fn release<O: Objects>(objects: &O, at: &ObjectRef, made: Value
     existing
 }
 
-/// Returns the patch after which Picket owns only its annotations, or `None` if Picket owns nothing else.
+/// Returns the patch after which Picket owns only its annotations, or `None` if Picket owns nothing
+/// else.
 fn without_ownership(object: &Value) -> Option<Value> {
     let entries = object.pointer("/metadata/managedFields")?.as_array()?;
     let kept: Vec<Value> = entries.iter().filter_map(reduced).collect();
-    (kept != *entries).then(|| json!({"metadata": {"resourceVersion": version(Some(object)), "managedFields": kept}}))
+    (kept != *entries).then(
+        || json!({"metadata": {"resourceVersion": version(Some(object)), "managedFields": kept}}),
+    )
 }
 
 fn reduced(entry: &Value) -> Option<Value> {
     if entry["manager"] != FIELD_MANAGER || entry.get("subresource").is_some_and(|sub| sub != "") {
         return Some(entry.clone());
     }
-    let annotations = entry.pointer("/fieldsV1/f:metadata/f:annotations").and_then(Value::as_object);
+    let annotations = entry
+        .pointer("/fieldsV1/f:metadata/f:annotations")
+        .and_then(Value::as_object);
     let own: Map<String, Value> = annotations
         .into_iter()
         .flatten()
@@ -61,7 +71,10 @@ fn reduced(entry: &Value) -> Option<Value> {
         .collect();
     let mut entry = entry.clone();
     entry["fieldsV1"] = json!({"f:metadata": { "f:annotations": own }});
-    (!entry["fieldsV1"]["f:metadata"]["f:annotations"].as_object()?.is_empty()).then_some(entry)
+    (!entry["fieldsV1"]["f:metadata"]["f:annotations"]
+        .as_object()?
+        .is_empty())
+    .then_some(entry)
 }
 
 #[cfg(test)]
@@ -71,14 +84,20 @@ mod tests {
     #[test]
     fn keeps_only_own_annotations() {
         let others = json!({"manager": "helm", "operation": "Apply", "fieldsV1": {"f:spec": {"f:replicas": {}}}});
-        let pickets = |fields: Value| json!({"manager": "picket", "operation": "Update", "fieldsV1": fields});
+        let pickets =
+            |fields: Value| json!({"manager": "picket", "operation": "Update", "fieldsV1": fields});
         let object = |fields: Value| json!({"metadata": {"resourceVersion": "7", "managedFields": [others, pickets(fields)]}});
-        let written =
-            object(json!({"f:metadata": {"f:annotations": {".": {}, "f:kubernetes.io/change-cause": {}, "f:picket.dev/action-id": {}}},
-            "f:spec": {"f:template": {}}}));
+        let written = object(
+            json!({"f:metadata": {"f:annotations": {".": {}, "f:kubernetes.io/change-cause": {}, "f:picket.dev/action-id": {}}},
+            "f:spec": {"f:template": {}}}),
+        );
         let kept = json!({"f:metadata": {"f:annotations": {"f:picket.dev/action-id": {}}}});
         assert_eq!(without_ownership(&written).unwrap(), object(kept.clone()));
-        assert_eq!(without_ownership(&object(kept)), None, "nothing is left to give up");
+        assert_eq!(
+            without_ownership(&object(kept)),
+            None,
+            "nothing is left to give up"
+        );
         assert_eq!(without_ownership(&json!({"metadata": {}})), None);
     }
 }

@@ -12,8 +12,19 @@ pub(super) fn step(key: &str) -> String {
 }
 
 /// Returns the object's current values at these pointers.
-pub(super) fn values_at<'a>(object: &Value, pointers: impl IntoIterator<Item = &'a String>) -> Fields {
-    pointers.into_iter().map(|pointer| (pointer.clone(), object.pointer(pointer).cloned().unwrap_or(Value::Null))).collect()
+pub(super) fn values_at<'a>(
+    object: &Value,
+    pointers: impl IntoIterator<Item = &'a String>,
+) -> Fields {
+    pointers
+        .into_iter()
+        .map(|pointer| {
+            (
+                pointer.clone(),
+                object.pointer(pointer).cloned().unwrap_or(Value::Null),
+            )
+        })
+        .collect()
 }
 
 /// Returns the object with the fields set. Creates missing maps on the path, but no lists.
@@ -23,7 +34,8 @@ pub(super) fn values_at<'a>(object: &Value, pointers: impl IntoIterator<Item = &
 pub(super) fn with(object: &Value, fields: &Fields) -> Result<Value, String> {
     let mut object = object.clone();
     for (pointer, value) in fields {
-        set(&mut object, pointer, value).ok_or_else(|| format!("{pointer} is not a valid path in the object"))?;
+        set(&mut object, pointer, value)
+            .ok_or_else(|| format!("{pointer} is not a valid path in the object"))?;
     }
     Ok(object)
 }
@@ -31,7 +43,11 @@ pub(super) fn with(object: &Value, fields: &Fields) -> Result<Value, String> {
 fn set(object: &mut Value, pointer: &str, value: &Value) -> Option<()> {
     let (parent, last) = pointer.rsplit_once('/')?;
     let mut at = object;
-    for key in parent.split('/').skip(1).map(|key| key.replace("~1", "/").replace("~0", "~")) {
+    for key in parent
+        .split('/')
+        .skip(1)
+        .map(|key| key.replace("~1", "/").replace("~0", "~"))
+    {
         if at.is_null() {
             *at = Value::Object(Map::new());
         }
@@ -58,11 +74,17 @@ fn set(object: &mut Value, pointer: &str, value: &Value) -> Option<()> {
     Some(())
 }
 
-/// Returns the merge patch that turns `from` into `to`. Compares maps key by key and replaces lists as a whole.
+/// Returns the merge patch that turns `from` into `to`. Compares maps key by key and replaces lists
+/// as a whole.
 pub(super) fn merge_patch(from: &Value, to: &Value) -> Value {
-    let (Value::Object(from), Value::Object(to)) = (from, to) else { return to.clone() };
+    let (Value::Object(from), Value::Object(to)) = (from, to) else {
+        return to.clone();
+    };
     let mut patch = Map::new();
-    for key in from.keys().filter(|key| to.get(*key).is_none_or(Value::is_null)) {
+    for key in from
+        .keys()
+        .filter(|key| to.get(*key).is_none_or(Value::is_null))
+    {
         if !from[key].is_null() {
             patch.insert(key.clone(), Value::Null);
         }
@@ -114,7 +136,10 @@ mod tests {
         merge(&mut made, &patch);
         assert_eq!(made, to);
         assert_eq!(merge_patch(&to, &to), json!({}));
-        assert!(patch["a"].get("x").is_none(), "unchanged fields are omitted");
+        assert!(
+            patch["a"].get("x").is_none(),
+            "unchanged fields are omitted"
+        );
     }
 
     #[test]
@@ -126,8 +151,20 @@ mod tests {
             ("/spec/list/0/name".to_owned(), Value::Null),
         ]);
         let made = with(&object, &fields).unwrap();
-        assert_eq!(made, json!({"metadata": {"annotations": {"a.b/c": "v"}}, "spec": {"list": [{"limits": {"memory": "1Gi"}}]}}));
-        assert_eq!(values_at(&made, fields.keys())["/spec/list/0/name"], Value::Null);
-        assert!(with(&object, &Fields::from([("/spec/list/5/x".to_owned(), json!(1))])).is_err());
+        assert_eq!(
+            made,
+            json!({"metadata": {"annotations": {"a.b/c": "v"}}, "spec": {"list": [{"limits": {"memory": "1Gi"}}]}})
+        );
+        assert_eq!(
+            values_at(&made, fields.keys())["/spec/list/0/name"],
+            Value::Null
+        );
+        assert!(
+            with(
+                &object,
+                &Fields::from([("/spec/list/5/x".to_owned(), json!(1))])
+            )
+            .is_err()
+        );
     }
 }

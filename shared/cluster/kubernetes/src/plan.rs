@@ -1,5 +1,5 @@
-//! Computes the changes of an action for one object. These are pure functions, so a write depends only on what was read before the claim
-//! [M3].
+//! Computes the changes of an action for one object. These are pure functions, so a write depends
+//! only on what was read before the claim [M3].
 
 use super::objects::Kind;
 use super::patch::{Fields, values_at};
@@ -39,8 +39,8 @@ pub(super) struct Reading {
     /// The labels that select the workload's pods, for a quarantine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_labels: Option<Value>,
-    /// The fields in the server's dry run, with quantities as the server formats them. Fields that depend on the entry or the time are left
-    /// out.
+    /// The fields in the server's dry run, with quantities as the server formats them. Fields that
+    /// depend on the entry or the time are left out.
     #[serde(default)]
     pub expected: Fields,
 }
@@ -49,19 +49,28 @@ pub(super) struct Reading {
 pub(super) fn target(action: &Action) -> ObjectRef {
     let service = &action.service;
     match &action.remediation {
-        Remediation::ExpandVolume { claim, .. } => Kind::PersistentVolumeClaim.named(&service.namespace, claim),
+        Remediation::ExpandVolume { claim, .. } => {
+            Kind::PersistentVolumeClaim.named(&service.namespace, claim)
+        }
         Remediation::RenewCertificate { secret } => Kind::Secret.named(&service.namespace, secret),
-        Remediation::Quarantine => Kind::NetworkPolicy.named(&service.namespace, &quarantine::policy_name(&service.name)),
-        Remediation::SetReplicaBounds { autoscaler, .. } => Kind::HorizontalPodAutoscaler.named(&service.namespace, autoscaler),
+        Remediation::Quarantine => {
+            Kind::NetworkPolicy.named(&service.namespace, &quarantine::policy_name(&service.name))
+        }
+        Remediation::SetReplicaBounds { autoscaler, .. } => {
+            Kind::HorizontalPodAutoscaler.named(&service.namespace, autoscaler)
+        }
         Remediation::RolloutRestart
         | Remediation::Rollback { .. }
         | Remediation::Scale { .. }
         | Remediation::SetMemoryLimit { .. }
-        | Remediation::SetResources { .. } => Kind::Deployment.named(&service.namespace, &service.name),
+        | Remediation::SetResources { .. } => {
+            Kind::Deployment.named(&service.namespace, &service.name)
+        }
     }
 }
 
-/// Removes fields that no action depends on, and the data of secrets, which must not be stored in a journal.
+/// Removes fields that no action depends on, and the data of secrets, which must not be stored in a
+/// journal.
 pub(super) fn strip_unneeded(at: &ObjectRef, mut object: Value) -> Value {
     if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
         metadata.remove("managedFields");
@@ -83,10 +92,16 @@ pub(super) fn strip_unneeded(at: &ObjectRef, mut object: Value) -> Value {
 /// Returns the reason why Picket must not change this object, if there is one.
 pub(super) fn unmanaged_reason(object: &Value) -> Option<&'static str> {
     let metadata = object.get("metadata")?;
-    if metadata.get("deletionTimestamp").is_some_and(|t| !t.is_null()) {
+    if metadata
+        .get("deletionTimestamp")
+        .is_some_and(|t| !t.is_null())
+    {
         return Some("it is being deleted");
     }
-    let managed = metadata.get("labels").and_then(|labels| labels.get("picket.dev/managed")).and_then(Value::as_str);
+    let managed = metadata
+        .get("labels")
+        .and_then(|labels| labels.get("picket.dev/managed"))
+        .and_then(Value::as_str);
     (managed == Some("false")).then_some("it is labelled picket.dev/managed=false")
 }
 
@@ -94,82 +109,153 @@ pub(super) fn unmanaged_reason(object: &Value) -> Option<&'static str> {
 ///
 /// # Errors
 /// Returns a message if the object does not allow the work.
-pub(super) fn fields(work: &Work, reading: &Reading, entry: &EntryId, now: Timestamp) -> Result<Fields, String> {
+pub(super) fn fields(
+    work: &Work,
+    reading: &Reading,
+    entry: &EntryId,
+    now: Timestamp,
+) -> Result<Fields, String> {
     match work {
         Work::Do { action } => action_fields(&action.remediation, reading, entry, now),
         Work::Undo { action, receipt } => undo_fields(action, reading, receipt),
     }
 }
 
-fn action_fields(remediation: &Remediation, reading: &Reading, entry: &EntryId, now: Timestamp) -> Result<Fields, String> {
+fn action_fields(
+    remediation: &Remediation,
+    reading: &Reading,
+    entry: &EntryId,
+    now: Timestamp,
+) -> Result<Fields, String> {
     if matches!(remediation, Remediation::Quarantine) {
-        let labels = reading.pod_labels.as_ref().ok_or("the labels of the workload's pods are not known")?;
-        return Ok(Fields::from([("/spec".to_owned(), quarantine::closed_spec(labels))]));
+        let labels = reading
+            .pod_labels
+            .as_ref()
+            .ok_or("the labels of the workload's pods are not known")?;
+        return Ok(Fields::from([(
+            "/spec".to_owned(),
+            quarantine::closed_spec(labels),
+        )]));
     }
     let target = reading.target.as_ref().ok_or("it does not exist")?;
     Ok(match remediation {
-        Remediation::RolloutRestart => Fields::from([(restarted_at(), json!(stamp::rfc3339(now)?))]),
+        Remediation::RolloutRestart => {
+            Fields::from([(restarted_at(), json!(stamp::rfc3339(now)?))])
+        }
         Remediation::Rollback { to_revision } => {
-            let template = reading.template.clone().ok_or_else(|| format!("there is no revision {to_revision}"))?;
+            let template = reading
+                .template
+                .clone()
+                .ok_or_else(|| format!("there is no revision {to_revision}"))?;
             Fields::from([("/spec/template".to_owned(), template)])
         }
         Remediation::Scale { replicas, from } => {
-            let existing = target.pointer("/spec/replicas").and_then(Value::as_u64).unwrap_or(1);
-            // The limits were checked for an increase or a decrease. If the current number reverses the direction, this is a different
-            // action.
+            let existing = target
+                .pointer("/spec/replicas")
+                .and_then(Value::as_u64)
+                .unwrap_or(1);
+            // The limits were checked for an increase or a decrease. If the current number reverses
+            // the direction, this is a different action.
             if (replicas > from) != (u64::from(*replicas) > existing) {
-                return Err(format!("it has {existing} replicas, not {from} as when this was proposed"));
+                return Err(format!(
+                    "it has {existing} replicas, not {from} as when this was proposed"
+                ));
             }
             let mut fields = Fields::from([("/spec/replicas".to_owned(), json!(replicas))]);
-            // The annotation with the previous number of replicas exists only while the workload is scaled to zero.
+            // The annotation with the previous number of replicas exists only while the workload is
+            // scaled to zero.
             if (*replicas == 0) != (existing == 0) {
-                let before_zero = if existing > 0 { json!(existing.to_string()) } else { Value::Null };
+                let before_zero = if existing > 0 {
+                    json!(existing.to_string())
+                } else {
+                    Value::Null
+                };
                 fields.insert(stamp::annotation(stamp::REPLICAS_BEFORE_ZERO), before_zero);
             }
             fields
         }
-        Remediation::SetMemoryLimit { limit_bytes: bytes, .. } | Remediation::SetResources { memory_bytes: bytes, .. }
-            if *bytes < MEMORY_MIN_BYTES =>
-        {
-            return Err(format!("{bytes} bytes is too little memory to start a container"));
+        Remediation::SetMemoryLimit {
+            limit_bytes: bytes, ..
         }
-        Remediation::SetMemoryLimit { container, limit_bytes } => {
+        | Remediation::SetResources {
+            memory_bytes: bytes,
+            ..
+        } if *bytes < MEMORY_MIN_BYTES => {
+            return Err(format!(
+                "{bytes} bytes is too little memory to start a container"
+            ));
+        }
+        Remediation::SetMemoryLimit {
+            container,
+            limit_bytes,
+        } => {
             let at = container_path(target, container)?;
-            Fields::from([name_field(&at, container), (format!("{at}/resources/limits/memory"), json!(quantity::bytes(*limit_bytes)))])
+            Fields::from([
+                name_field(&at, container),
+                (
+                    format!("{at}/resources/limits/memory"),
+                    json!(quantity::bytes(*limit_bytes)),
+                ),
+            ])
         }
-        Remediation::SetResources { container, cpu_request_millicores, memory_bytes } => {
+        Remediation::SetResources {
+            container,
+            cpu_request_millicores,
+            memory_bytes,
+        } => {
             let at = container_path(target, container)?;
             let memory = json!(quantity::bytes(*memory_bytes));
             Fields::from([
                 name_field(&at, container),
-                (format!("{at}/resources/requests/cpu"), json!(quantity::millicores(*cpu_request_millicores))),
+                (
+                    format!("{at}/resources/requests/cpu"),
+                    json!(quantity::millicores(*cpu_request_millicores)),
+                ),
                 (format!("{at}/resources/requests/memory"), memory.clone()),
                 (format!("{at}/resources/limits/memory"), memory),
             ])
         }
         Remediation::ExpandVolume { size_bytes, .. } => {
             let pointer = "/spec/resources/requests/storage";
-            let existing = target.pointer(pointer).and_then(Value::as_str).and_then(quantity::parse);
+            let existing = target
+                .pointer(pointer)
+                .and_then(Value::as_str)
+                .and_then(quantity::parse);
             if existing.is_none_or(|existing| existing >= *size_bytes as f64) {
-                return Err(format!("it already requests {}", target.pointer(pointer).unwrap_or(&Value::Null)));
+                return Err(format!(
+                    "it already requests {}",
+                    target.pointer(pointer).unwrap_or(&Value::Null)
+                ));
             }
             Fields::from([(pointer.to_owned(), json!(quantity::bytes(*size_bytes)))])
         }
-        Remediation::RenewCertificate { .. } => {
-            Fields::from([(stamp::annotation(ISSUE_TEMPORARY), json!("true")), (stamp::annotation(RENEW_REQUESTED), json!(entry.as_str()))])
-        }
-        Remediation::SetReplicaBounds { min, max, from_max, .. } => {
-            let existing = target.pointer("/spec/maxReplicas").and_then(Value::as_u64).unwrap_or(0);
+        Remediation::RenewCertificate { .. } => Fields::from([
+            (stamp::annotation(ISSUE_TEMPORARY), json!("true")),
+            (stamp::annotation(RENEW_REQUESTED), json!(entry.as_str())),
+        ]),
+        Remediation::SetReplicaBounds {
+            min, max, from_max, ..
+        } => {
+            let existing = target
+                .pointer("/spec/maxReplicas")
+                .and_then(Value::as_u64)
+                .unwrap_or(0);
             if existing != u64::from(*from_max) {
-                return Err(format!("its maximum is {existing} replicas, not {from_max} as when this was proposed"));
+                return Err(format!(
+                    "its maximum is {existing} replicas, not {from_max} as when this was proposed"
+                ));
             }
-            Fields::from([("/spec/minReplicas".to_owned(), json!(min)), ("/spec/maxReplicas".to_owned(), json!(max))])
+            Fields::from([
+                ("/spec/minReplicas".to_owned(), json!(min)),
+                ("/spec/maxReplicas".to_owned(), json!(max)),
+            ])
         }
         Remediation::Quarantine => return Err("handled above".to_owned()),
     })
 }
 
-/// Returns the fields of an undo. The current object must still have the parent's stamp and every field that the parent wrote [M5].
+/// Returns the fields of an undo. The current object must still have the parent's stamp and every
+/// field that the parent wrote [M5].
 fn undo_fields(action: &Action, reading: &Reading, receipt: &Receipt) -> Result<Fields, String> {
     if action.kind().reversibility() == Reversibility::None {
         return Err(format!("{} cannot be undone", action.kind()));
@@ -185,7 +271,8 @@ fn undo_fields(action: &Action, reading: &Reading, receipt: &Receipt) -> Result<
     for (pointer, value) in values_at(target, receipt.after.keys()) {
         if receipt.after[&pointer] != value {
             return Err(format!(
-                "{pointer} has since been changed by another client: it is {value}, but the action set {}",
+                "{pointer} has since been changed by another client: it is {value}, but the \
+                 action set {}",
                 receipt.after[&pointer]
             ));
         }
@@ -199,15 +286,18 @@ fn undo_fields(action: &Action, reading: &Reading, receipt: &Receipt) -> Result<
     Ok(fields)
 }
 
-/// Returns whether the value of a field depends on the entry or the time, which a dry run does not know.
+/// Returns whether the value of a field depends on the entry or the time, which a dry run does not
+/// know.
 pub(super) fn is_volatile(pointer: &str) -> bool {
     pointer == restarted_at() || pointer == stamp::annotation(RENEW_REQUESTED)
 }
 
-/// Returns whether the object's content is the same as in `before`, which proves that Picket's write has not landed.
+/// Returns whether the object's content is the same as in `before`, which proves that Picket's
+/// write has not landed.
 ///
-/// Every action on an object with a generation changes its spec and increases the generation, which never decreases. Other objects (a
-/// volume claim, an autoscaler, a secret) are compared as a whole, except for status, version and fence.
+/// Every action on an object with a generation changes its spec and increases the generation, which
+/// never decreases. Other objects (a volume claim, an autoscaler, a secret) are compared as a
+/// whole, except for status, version and fence.
 pub(super) fn unchanged_since(at: &ObjectRef, before: &Value, current: &Value) -> bool {
     let uid = |object: &Value| object.pointer("/metadata/uid").cloned();
     if uid(before) != uid(current) {
@@ -240,20 +330,31 @@ fn comparable_content(at: &ObjectRef, object: &Value) -> Value {
 }
 
 fn restarted_at() -> String {
-    format!("/spec/template{}", stamp::annotation(revisions::RESTARTED_AT))
+    format!(
+        "/spec/template{}",
+        stamp::annotation(revisions::RESTARTED_AT)
+    )
 }
 
-/// Returns the path of a container. Names are unique among all containers of a pod, including native sidecars and init containers.
+/// Returns the path of a container. Names are unique among all containers of a pod, including
+/// native sidecars and init containers.
 pub(super) fn container_path(target: &Value, name: &str) -> Result<String, String> {
-    let place = ["containers", "initContainers"].into_iter().find_map(|list| {
-        let containers = target.pointer(&format!("/spec/template/spec/{list}"))?.as_array()?;
-        let index = containers.iter().position(|container| container["name"] == name)?;
-        Some(format!("/spec/template/spec/{list}/{index}"))
-    });
+    let place = ["containers", "initContainers"]
+        .into_iter()
+        .find_map(|list| {
+            let containers = target
+                .pointer(&format!("/spec/template/spec/{list}"))?
+                .as_array()?;
+            let index = containers
+                .iter()
+                .position(|container| container["name"] == name)?;
+            Some(format!("/spec/template/spec/{list}/{index}"))
+        });
     place.ok_or_else(|| format!("it has no container `{name}`"))
 }
 
-/// Returns the container's name as a field of the receipt, so that an undo never changes a different container at the same index.
+/// Returns the container's name as a field of the receipt, so that an undo never changes a
+/// different container at the same index.
 fn name_field(at: &str, name: &str) -> (String, Value) {
     (format!("{at}/name"), json!(name))
 }
@@ -269,36 +370,86 @@ mod tests {
     }
 
     fn plan(remediation: &Remediation) -> Result<Fields, String> {
-        let reading = Reading { target: Some(deployment()), ..Reading::default() };
-        action_fields(remediation, &reading, &"act-1".into(), Timestamp(1_700_000_000_000))
+        let reading = Reading {
+            target: Some(deployment()),
+            ..Reading::default()
+        };
+        action_fields(
+            remediation,
+            &reading,
+            &"act-1".into(),
+            Timestamp(1_700_000_000_000),
+        )
     }
 
     #[test]
     fn containers_are_found_by_name() {
-        let fields = plan(&Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 1 << 30 }).unwrap();
-        assert_eq!(fields["/spec/template/spec/containers/1/resources/limits/memory"], json!("1Gi"));
-        let fields = plan(&Remediation::SetMemoryLimit { container: "mesh".into(), limit_bytes: 1 << 30 }).unwrap();
-        assert_eq!(fields["/spec/template/spec/initContainers/0/resources/limits/memory"], json!("1Gi"), "a native sidecar");
+        let fields = plan(&Remediation::SetMemoryLimit {
+            container: "cart".into(),
+            limit_bytes: 1 << 30,
+        })
+        .unwrap();
+        assert_eq!(
+            fields["/spec/template/spec/containers/1/resources/limits/memory"],
+            json!("1Gi")
+        );
+        let fields = plan(&Remediation::SetMemoryLimit {
+            container: "mesh".into(),
+            limit_bytes: 1 << 30,
+        })
+        .unwrap();
+        assert_eq!(
+            fields["/spec/template/spec/initContainers/0/resources/limits/memory"],
+            json!("1Gi"),
+            "a native sidecar"
+        );
         for limit_bytes in [0, 500, 1 << 20] {
             assert!(
-                plan(&Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes }).unwrap_err().contains("too little memory")
+                plan(&Remediation::SetMemoryLimit {
+                    container: "cart".into(),
+                    limit_bytes
+                })
+                .unwrap_err()
+                .contains("too little memory")
             );
         }
-        assert!(plan(&Remediation::SetMemoryLimit { container: "missing".into(), limit_bytes: 1 << 30 }).is_err());
+        assert!(
+            plan(&Remediation::SetMemoryLimit {
+                container: "missing".into(),
+                limit_bytes: 1 << 30
+            })
+            .is_err()
+        );
     }
 
     #[test]
     fn restart_uses_event_time() {
         let fields = plan(&Remediation::RolloutRestart).unwrap();
         let (pointer, value) = fields.first_key_value().unwrap();
-        assert_eq!(pointer, "/spec/template/metadata/annotations/kubectl.kubernetes.io~1restartedAt");
+        assert_eq!(
+            pointer,
+            "/spec/template/metadata/annotations/kubectl.kubernetes.io~1restartedAt"
+        );
         assert_eq!(value, "2023-11-14T22:13:20Z");
     }
 
     #[test]
     fn rejects_reversed_scaling_direction() {
-        assert!(plan(&Remediation::Scale { replicas: 5, from: 3 }).is_ok());
-        assert!(plan(&Remediation::Scale { replicas: 2, from: 1 }).is_err(), "a scale-up would become a scale-down");
+        assert!(
+            plan(&Remediation::Scale {
+                replicas: 5,
+                from: 3
+            })
+            .is_ok()
+        );
+        assert!(
+            plan(&Remediation::Scale {
+                replicas: 2,
+                from: 1
+            })
+            .is_err(),
+            "a scale-up would become a scale-down"
+        );
     }
 
     #[test]
@@ -312,18 +463,30 @@ mod tests {
         assert!(!unchanged_since(&at, &deployment(), &current));
         let at = Kind::PersistentVolumeClaim.named("shop", "data");
         let before = json!({"metadata": {"uid": "u", "resourceVersion": "1"}, "spec": {"a": 1}});
-        let fenced =
-            json!({"metadata": {"uid": "u", "resourceVersion": "2", "annotations": {"picket.dev/fencing-token": "9"}}, "spec": {"a": 1}});
+        let fenced = json!({"metadata": {"uid": "u", "resourceVersion": "2", "annotations": {"picket.dev/fencing-token": "9"}}, "spec": {"a": 1}});
         assert!(unchanged_since(&at, &before, &fenced));
-        assert!(!unchanged_since(&at, &before, &json!({"metadata": {"uid": "u"}, "spec": {"a": 2}})));
-        assert!(!unchanged_since(&at, &before, &json!({"metadata": {"uid": "other"}, "spec": {"a": 1}})), "created anew");
+        assert!(!unchanged_since(
+            &at,
+            &before,
+            &json!({"metadata": {"uid": "u"}, "spec": {"a": 2}})
+        ));
+        assert!(
+            !unchanged_since(
+                &at,
+                &before,
+                &json!({"metadata": {"uid": "other"}, "spec": {"a": 1}})
+            ),
+            "created anew"
+        );
     }
 
     #[test]
     fn strips_secret_data() {
         let at = Kind::Secret.named("shop", "tls");
-        let secret =
-            json!({"metadata": {"annotations": {LAST_APPLIED: "the key"}, "managedFields": []}, "data": {"tls.key": "a2V5"}, "type": "t"});
-        assert_eq!(strip_unneeded(&at, secret), json!({"metadata": {"annotations": {}}, "type": "t"}));
+        let secret = json!({"metadata": {"annotations": {LAST_APPLIED: "the key"}, "managedFields": []}, "data": {"tls.key": "a2V5"}, "type": "t"});
+        assert_eq!(
+            strip_unneeded(&at, secret),
+            json!({"metadata": {"annotations": {}}, "type": "t"})
+        );
     }
 }

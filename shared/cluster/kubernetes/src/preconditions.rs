@@ -8,38 +8,58 @@ use picket_core::precondition::{GROWTH_MAX, Precondition};
 use picket_core::quantity;
 use serde_json::Value;
 
-/// Returns the reason why the action must not change `target` to `planned` now, or `None` if there is no obstacle.
-pub(super) async fn violation<O: Objects>(objects: &O, action: &Action, target: &Value, planned: &Value) -> PortResult<Option<String>> {
+/// Returns the reason why the action must not change `target` to `planned` now, or `None` if there
+/// is no obstacle.
+pub(super) async fn violation<O: Objects>(
+    objects: &O,
+    action: &Action,
+    target: &Value,
+    planned: &Value,
+) -> PortResult<Option<String>> {
     for precondition in action.kind().preconditions() {
         let why = match precondition {
             Precondition::NotPaused => {
                 let is_paused = target.pointer("/spec/paused") == Some(&Value::Bool(true));
-                is_paused.then(|| "it is paused: no pod would change until `kubectl rollout resume`".to_owned())
+                is_paused.then(|| {
+                    "it is paused: no pod would change until `kubectl rollout resume`".to_owned()
+                })
             }
-            Precondition::NoForeignRollout => rollout::is_foreign(target).then(|| "another client's rollout is in progress".to_owned()),
+            Precondition::NoForeignRollout => rollout::is_foreign(target)
+                .then(|| "another client's rollout is in progress".to_owned()),
             Precondition::NotAutoscaled => {
                 let by = autoscaler_of(objects, action).await?;
                 let bound = match action.remediation {
-                    Remediation::Scale { replicas, from } if replicas < from => "minimum would have to fall",
+                    Remediation::Scale { replicas, from } if replicas < from => {
+                        "minimum would have to fall"
+                    }
                     _ => "maximum would have to rise",
                 };
                 by.map(|name| format!("{name} sets its replicas; its {bound}"))
             }
-            Precondition::ScalesTheService => {
-                (!reader::scales(target, &action.service.name)).then(|| format!("it does not set the replicas of {}", action.service))
+            Precondition::ScalesTheService => (!reader::scales(target, &action.service.name))
+                .then(|| format!("it does not set the replicas of {}", action.service)),
+            Precondition::BoundsNotManaged => autoscalers::controller_of(target)
+                .map(|name| format!("its bounds are set by {name}")),
+            Precondition::ResourcesNotAutoscaled => {
+                autoscaler_of_resources(objects, action).await?
             }
-            Precondition::BoundsNotManaged => autoscalers::controller_of(target).map(|name| format!("its bounds are set by {name}")),
-            Precondition::ResourcesNotAutoscaled => autoscaler_of_resources(objects, action).await?,
             Precondition::ReachesPods => rewritten(objects, action, target).await?,
             Precondition::NoGreatLeap => excessive_growth(action, target),
-            Precondition::WithinQuota => capacity_violation(objects, action, target, planned).await?,
-            Precondition::Bound => {
-                let is_bound = target.pointer("/status/phase").is_some_and(|phase| phase == "Bound");
-                (!is_bound).then(|| "it is not bound to a volume yet, so it cannot be expanded".to_owned())
+            Precondition::WithinQuota => {
+                capacity_violation(objects, action, target, planned).await?
             }
-            Precondition::IssuedByCertManager => stamp::read(target, "cert-manager.io/certificate-name")
-                .is_none()
-                .then(|| "cert-manager did not issue it and would not renew it".to_owned()),
+            Precondition::Bound => {
+                let is_bound = target
+                    .pointer("/status/phase")
+                    .is_some_and(|phase| phase == "Bound");
+                (!is_bound)
+                    .then(|| "it is not bound to a volume yet, so it cannot be expanded".to_owned())
+            }
+            Precondition::IssuedByCertManager => {
+                stamp::read(target, "cert-manager.io/certificate-name")
+                    .is_none()
+                    .then(|| "cert-manager did not issue it and would not renew it".to_owned())
+            }
         };
         if why.is_some() {
             return Ok(why);
@@ -51,47 +71,88 @@ pub(super) async fn violation<O: Objects>(objects: &O, action: &Action, target: 
 /// Returns the container whose resources the action changes.
 fn container_of(action: &Action) -> Option<&str> {
     match &action.remediation {
-        Remediation::SetMemoryLimit { container, .. } | Remediation::SetResources { container, .. } => Some(container),
+        Remediation::SetMemoryLimit { container, .. }
+        | Remediation::SetResources { container, .. } => Some(container),
         _ => None,
     }
 }
 
-/// Describes the first value that would grow by more than the allowed factor. A value that is not set yet is not checked.
+/// Describes the first value that would grow by more than the allowed factor. A value that is not
+/// set yet is not checked.
 fn excessive_growth(action: &Action, target: &Value) -> Option<String> {
     let container = |name: &str| target.pointer(&plan::container_path(target, name).ok()?);
     let existing = |object: Option<&Value>, pointer: &str| quantity::of(object?.pointer(pointer)?);
     let bytes = |bytes: u64| bytes as f64;
     let figures = match &action.remediation {
-        Remediation::SetMemoryLimit { container: name, limit_bytes } => {
-            vec![("memory limit", existing(container(name), "/resources/limits/memory"), bytes(*limit_bytes))]
+        Remediation::SetMemoryLimit {
+            container: name,
+            limit_bytes,
+        } => {
+            vec![(
+                "memory limit",
+                existing(container(name), "/resources/limits/memory"),
+                bytes(*limit_bytes),
+            )]
         }
-        Remediation::SetResources { container: name, cpu_request_millicores, memory_bytes } => vec![
-            ("CPU request", existing(container(name), "/resources/requests/cpu"), *cpu_request_millicores as f64 / 1000.0),
-            ("memory request", existing(container(name), "/resources/requests/memory"), bytes(*memory_bytes)),
-            ("memory limit", existing(container(name), "/resources/limits/memory"), bytes(*memory_bytes)),
+        Remediation::SetResources {
+            container: name,
+            cpu_request_millicores,
+            memory_bytes,
+        } => vec![
+            (
+                "CPU request",
+                existing(container(name), "/resources/requests/cpu"),
+                *cpu_request_millicores as f64 / 1000.0,
+            ),
+            (
+                "memory request",
+                existing(container(name), "/resources/requests/memory"),
+                bytes(*memory_bytes),
+            ),
+            (
+                "memory limit",
+                existing(container(name), "/resources/limits/memory"),
+                bytes(*memory_bytes),
+            ),
         ],
         Remediation::ExpandVolume { size_bytes, .. } => {
-            vec![("size", existing(Some(target), "/spec/resources/requests/storage"), bytes(*size_bytes))]
+            vec![(
+                "size",
+                existing(Some(target), "/spec/resources/requests/storage"),
+                bytes(*size_bytes),
+            )]
         }
         _ => Vec::new(),
     };
-    let leap = figures.into_iter().find(|(_, existing, wanted)| existing.is_some_and(|existing| *wanted > existing * GROWTH_MAX));
-    leap.map(|(figure, _, _)| format!("its {figure} would become more than {GROWTH_MAX} times its current value"))
+    let leap = figures.into_iter().find(|(_, existing, wanted)| {
+        existing.is_some_and(|existing| *wanted > existing * GROWTH_MAX)
+    });
+    leap.map(|(figure, _, _)| {
+        format!("its {figure} would become more than {GROWTH_MAX} times its current value")
+    })
 }
 
-/// Returns the reason why the namespace would refuse the new pods, according to its `LimitRange` and `ResourceQuota` objects.
-async fn capacity_violation<O: Objects>(objects: &O, action: &Action, target: &Value, planned: &Value) -> PortResult<Option<String>> {
+/// Returns the reason why the namespace would refuse the new pods, according to its `LimitRange`
+/// and `ResourceQuota` objects.
+async fn capacity_violation<O: Objects>(
+    objects: &O,
+    action: &Action,
+    target: &Value,
+    planned: &Value,
+) -> PortResult<Option<String>> {
     let is_rollout = target.pointer("/spec/template") != planned.pointer("/spec/template");
     if !is_rollout && quota::added(target, planned).is_empty() {
         return Ok(None);
     }
     let namespace = &action.service.namespace;
     let ranges = match list_related(objects, Kind::LimitRange, namespace).await {
-        // The limits are required only if the action changes resources. Other pods were accepted with the same resources before.
+        // The limits are required only if the action changes resources. Other pods were accepted
+        // with the same resources before.
         Err(PortError::Refused { .. }) if container_of(action).is_none() => Vec::new(),
         answer => answer?,
     };
-    let [target, planned] = [target, planned].map(|workload| limit_ranges::with_defaults(&ranges, workload));
+    let [target, planned] =
+        [target, planned].map(|workload| limit_ranges::with_defaults(&ranges, workload));
     if let Some(why) = limit_ranges::violation(&ranges, &planned) {
         return Ok(Some(format!("its new pods would be rejected: {why}")));
     }
@@ -103,9 +164,13 @@ async fn capacity_violation<O: Objects>(objects: &O, action: &Action, target: &V
     Ok(quota::exceeded(&quotas, &planned, &added))
 }
 
-/// Lists related objects of a kind. A refusal gets a message of its own, so that the caller does not mistake it for a missing permission to
-/// write and choose another route.
-async fn list_related<O: Objects>(objects: &O, kind: Kind, namespace: &str) -> PortResult<Vec<Value>> {
+/// Lists related objects of a kind. A refusal gets a message of its own, so that the caller does
+/// not mistake it for a missing permission to write and choose another route.
+async fn list_related<O: Objects>(
+    objects: &O,
+    kind: Kind,
+    namespace: &str,
+) -> PortResult<Vec<Value>> {
     objects.list(kind, Some(namespace)).await.map_err(|error| match error {
         PortError::Refused { why, .. } => {
             tracing::debug!(%why, namespace, kind = kind.plural(), "cannot list the target's related objects");
@@ -118,31 +183,62 @@ async fn list_related<O: Objects>(objects: &O, kind: Kind, namespace: &str) -> P
     })
 }
 
-async fn autoscaler_of_resources<O: Objects>(objects: &O, action: &Action) -> PortResult<Option<String>> {
+async fn autoscaler_of_resources<O: Objects>(
+    objects: &O,
+    action: &Action,
+) -> PortResult<Option<String>> {
     let (service, kind) = (&action.service, Kind::VerticalPodAutoscaler);
-    let Some(container) = container_of(action) else { return Ok(None) };
+    let Some(container) = container_of(action) else {
+        return Ok(None);
+    };
     if !objects.serves(kind).await? {
         return Ok(None);
     }
     let all = list_related(objects, kind, &service.namespace).await?;
     let own = autoscalers::find_vertical(&all, &service.name, container);
-    Ok(own.map(|name| format!("requests and limits of its container {container} are set by the VerticalPodAutoscaler {name}")))
+    Ok(own.map(|name| {
+        format!(
+            "requests and limits of its container {container} are set by the \
+             VerticalPodAutoscaler {name}"
+        )
+    }))
 }
 
 /// Describes how the resources of the running pods differ from the template.
-async fn rewritten<O: Objects>(objects: &O, action: &Action, target: &Value) -> PortResult<Option<String>> {
-    let Some(container) = container_of(action) else { return Ok(None) };
+async fn rewritten<O: Objects>(
+    objects: &O,
+    action: &Action,
+    target: &Value,
+) -> PortResult<Option<String>> {
+    let Some(container) = container_of(action) else {
+        return Ok(None);
+    };
     let namespace = &action.service.namespace;
     let sets = list_related(objects, Kind::ReplicaSet, namespace).await?;
-    let newest = revisions::newest(target, &sets).and_then(|set| reader::text(set, "/metadata/name"));
+    let newest =
+        revisions::newest(target, &sets).and_then(|set| reader::text(set, "/metadata/name"));
     let pods = list_related(objects, Kind::Pod, namespace).await?;
     let how = autoscalers::rewritten(target, newest, &pods, container);
-    Ok(how.map(|how| format!("{how}: another component, possibly an admission webhook, rewrites the value and would override this change")))
+    Ok(how.map(|how| {
+        format!(
+            "{how}: another component, possibly an admission webhook, rewrites the value and \
+             would override this change"
+        )
+    }))
 }
 
 async fn autoscaler_of<O: Objects>(objects: &O, action: &Action) -> PortResult<Option<String>> {
     let service = &action.service;
-    let all = objects.list(Kind::HorizontalPodAutoscaler, Some(&service.namespace)).await?;
-    let own = all.iter().find(|autoscaler| reader::scales(autoscaler, &service.name));
-    Ok(own.map(|a| format!("the HorizontalPodAutoscaler {}", a["metadata"]["name"].as_str().unwrap_or("without a name"))))
+    let all = objects
+        .list(Kind::HorizontalPodAutoscaler, Some(&service.namespace))
+        .await?;
+    let own = all
+        .iter()
+        .find(|autoscaler| reader::scales(autoscaler, &service.name));
+    Ok(own.map(|a| {
+        format!(
+            "the HorizontalPodAutoscaler {}",
+            a["metadata"]["name"].as_str().unwrap_or("without a name")
+        )
+    }))
 }

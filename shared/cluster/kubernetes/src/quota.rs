@@ -1,8 +1,8 @@
 //! Checks whether a namespace's `ResourceQuota` objects have room for what an action adds.
 //!
-//! The API server applies quotas to pods, not to workloads: it accepts the change of a Deployment and then refuses its pods, and the
-//! rollout hangs. The executor therefore checks this before the claim (Kubernetes documentation, "Resource Quotas", "Deployments: Max
-//! Unavailable, Max Surge").
+//! The API server applies quotas to pods, not to workloads: it accepts the change of a Deployment
+//! and then refuses its pods, and the rollout hangs. The executor therefore checks this before the
+//! claim (Kubernetes documentation, "Resource Quotas", "Deployments: Max Unavailable, Max Surge").
 
 use super::footprint::{Amounts, list, pod_resources};
 use super::strategy::max_unavailable;
@@ -21,61 +21,105 @@ const COUNTED: [(&str, &str); 8] = [
     ("limits.memory", "limits.memory"),
 ];
 
-/// Tolerance for rounding errors, so that an exact fit is not refused. It is smaller than a millicore or a byte.
+/// Tolerance for rounding errors, so that an exact fit is not refused. It is smaller than a
+/// millicore or a byte.
 const ROUNDING: f64 = 1e-6;
 
-/// Returns how much more of each resource the Deployment needs `after` the change than `before`, during the rollout or at its end.
-/// Resources without an increase are left out.
+/// Returns how much more of each resource the Deployment needs `after` the change than `before`,
+/// during the rollout or at its end. Resources without an increase are left out.
 pub(super) fn added(before: &Value, after: &Value) -> Amounts {
     let existing = pod_resources(before);
     // A rollout that must not remove an old pod first starts with an additional new one.
-    let replaces = before.pointer("/spec/template") != after.pointer("/spec/template") && replicas(after) > 0.0;
+    let replaces = before.pointer("/spec/template") != after.pointer("/spec/template")
+        && replicas(after) > 0.0;
     let beside = replaces && max_unavailable(after).unwrap_or(0) == 0;
     let more = |(name, one): (&'static str, f64)| {
         let in_the_end = one * replicas(after) - existing[name] * replicas(before);
-        (name, if beside { in_the_end.max(one) } else { in_the_end })
+        (
+            name,
+            if beside {
+                in_the_end.max(one)
+            } else {
+                in_the_end
+            },
+        )
     };
-    pod_resources(after).into_iter().map(more).filter(|(_, amount)| *amount > 0.0).collect()
+    pod_resources(after)
+        .into_iter()
+        .map(more)
+        .filter(|(_, amount)| *amount > 0.0)
+        .collect()
 }
 
 fn replicas(deployment: &Value) -> f64 {
-    deployment.pointer("/spec/replicas").map_or(Some(1.0), Value::as_f64).unwrap_or(0.0)
+    deployment
+        .pointer("/spec/replicas")
+        .map_or(Some(1.0), Value::as_f64)
+        .unwrap_or(0.0)
 }
 
 fn containers(deployment: &Value) -> impl Iterator<Item = &Value> {
-    let spec = deployment.pointer("/spec/template/spec").unwrap_or(&Value::Null);
+    let spec = deployment
+        .pointer("/spec/template/spec")
+        .unwrap_or(&Value::Null);
     list(spec, "initContainers").chain(list(spec, "containers"))
 }
 
-/// Returns the reason why the quotas have no room for the change to `after`, or `None` if they have.
+/// Returns the reason why the quotas have no room for the change to `after`, or `None` if they
+/// have.
 pub(super) fn exceeded(quotas: &[Value], after: &Value, added: &Amounts) -> Option<String> {
-    quotas.iter().filter(|quota| applies_to(quota, after)).find_map(|quota| {
-        let hard = quota.pointer("/spec/hard").and_then(Value::as_object)?;
-        hard.iter().find_map(|(key, hard)| {
-            let (_, name) = COUNTED.iter().find(|(known, _)| known == key)?;
-            let (more, hard) = (added.get(name)?, quantity::of(hard)?);
-            // If the controller has not reported the usage yet, assume that the quota is used up.
-            let used = quota.pointer("/status/used").and_then(|used| quantity::of(used.get(key)?)).unwrap_or(hard);
-            let name = quota["metadata"]["name"].as_str().unwrap_or("without a name");
-            let why = || format!("ResourceQuota {name} allows {hard} of {key}, {used} are used, and the action adds {more}");
-            (used + more > hard + ROUNDING).then(why)
+    quotas
+        .iter()
+        .filter(|quota| applies_to(quota, after))
+        .find_map(|quota| {
+            let hard = quota.pointer("/spec/hard").and_then(Value::as_object)?;
+            hard.iter().find_map(|(key, hard)| {
+                let (_, name) = COUNTED.iter().find(|(known, _)| known == key)?;
+                let (more, hard) = (added.get(name)?, quantity::of(hard)?);
+                // If the controller has not reported the usage yet, assume that the quota is used
+                // up.
+                let used = quota
+                    .pointer("/status/used")
+                    .and_then(|used| quantity::of(used.get(key)?))
+                    .unwrap_or(hard);
+                let name = quota["metadata"]["name"]
+                    .as_str()
+                    .unwrap_or("without a name");
+                let why = || {
+                    format!(
+                        "ResourceQuota {name} allows {hard} of {key}, {used} are used, and the \
+                         action adds {more}"
+                    )
+                };
+                (used + more > hard + ROUNDING).then(why)
+            })
         })
-    })
 }
 
-/// Returns whether the quota applies to the Deployment's pods. Quotas for priority classes are left to the server, because the priority is
-/// not known here.
+/// Returns whether the quota applies to the Deployment's pods. Quotas for priority classes are left
+/// to the server, because the priority is not known here.
 fn applies_to(quota: &Value, deployment: &Value) -> bool {
     let resources = containers(deployment).filter_map(|container| container.get("resources"));
-    let best_effort = resources.into_iter().all(|r| ["requests", "limits"].iter().all(|list| r.get(list).is_none_or(is_empty)));
-    let scopes = quota.pointer("/spec/scopes").and_then(Value::as_array).into_iter().flatten();
+    let best_effort = resources.into_iter().all(|r| {
+        ["requests", "limits"]
+            .iter()
+            .all(|list| r.get(list).is_none_or(is_empty))
+    });
+    let scopes = quota
+        .pointer("/spec/scopes")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
     let counts = |scope: &Value| match scope.as_str() {
         Some("NotTerminating") => true,
         Some("BestEffort") => best_effort,
         Some("NotBestEffort") => !best_effort,
         _ => false,
     };
-    scopes.into_iter().all(counts) && quota.pointer("/spec/scopeSelector").is_none_or(Value::is_null)
+    scopes.into_iter().all(counts)
+        && quota
+            .pointer("/spec/scopeSelector")
+            .is_none_or(Value::is_null)
 }
 
 fn is_empty(resources: &Value) -> bool {
@@ -101,11 +145,24 @@ mod tests {
     fn multiplies_increase_by_replicas() {
         let more = added(&deployment(3, "512Mi"), &deployment(5, "512Mi"));
         let gib = f64::from(1 << 30);
-        let expected = [("limits.cpu", 2.0), ("limits.memory", gib), ("pods", 2.0), ("requests.cpu", 0.5), ("requests.memory", gib)];
+        let expected = [
+            ("limits.cpu", 2.0),
+            ("limits.memory", gib),
+            ("pods", 2.0),
+            ("requests.cpu", 0.5),
+            ("requests.memory", gib),
+        ];
         assert_eq!(more, BTreeMap::from(expected));
         let larger = added(&deployment(4, "512Mi"), &deployment(4, "768Mi"));
-        assert_eq!(larger, BTreeMap::from([("limits.memory", gib), ("requests.memory", gib)]), "a request that is not set is the limit");
-        assert_eq!(added(&deployment(5, "512Mi"), &deployment(3, "512Mi")), BTreeMap::new());
+        assert_eq!(
+            larger,
+            BTreeMap::from([("limits.memory", gib), ("requests.memory", gib)]),
+            "a request that is not set is the limit"
+        );
+        assert_eq!(
+            added(&deployment(5, "512Mi"), &deployment(3, "512Mi")),
+            BTreeMap::new()
+        );
     }
 
     #[test]
@@ -116,12 +173,22 @@ mod tests {
                 deployment["spec"]["strategy"] = strategy.clone();
                 deployment
             };
-            added(&with("512Mi"), &with("520Mi")).get("limits.memory").map(|bytes| bytes / f64::from(1 << 20))
+            added(&with("512Mi"), &with("520Mi"))
+                .get("limits.memory")
+                .map(|bytes| bytes / f64::from(1 << 20))
         };
         let rolling = |most: Value| json!({"type": "RollingUpdate", "rollingUpdate": { "maxUnavailable": most }});
-        assert_eq!((of(3, Value::Null), of(4, Value::Null)), (Some(520.0), Some(32.0)), "a quarter of three is none");
         assert_eq!(
-            (of(3, rolling(json!("50%"))), of(3, rolling(json!(0))), of(3, rolling(json!(1)))),
+            (of(3, Value::Null), of(4, Value::Null)),
+            (Some(520.0), Some(32.0)),
+            "a quarter of three is none"
+        );
+        assert_eq!(
+            (
+                of(3, rolling(json!("50%"))),
+                of(3, rolling(json!(0))),
+                of(3, rolling(json!(1)))
+            ),
             (Some(24.0), Some(520.0), Some(24.0))
         );
         assert_eq!(of(3, json!({"type": "Recreate"})), Some(24.0));
@@ -131,20 +198,41 @@ mod tests {
     fn reports_first_exceeded_quota() {
         let after = deployment(5, "512Mi");
         let more = added(&deployment(3, "512Mi"), &after);
-        let full = |hard: Value, used: Value| exceeded(&[quota(&json!({ "hard": hard }), &used)], &after, &more);
-        assert_eq!(full(json!({"pods": 20, "limits.memory": "8Gi"}), json!({"pods": "18", "limits.memory": "7Gi"})), None);
-        let message = full(json!({"count/pods": "20"}), json!({"count/pods": "19"})).unwrap();
-        assert!(message.contains("ResourceQuota team allows 20 of count/pods"), "{message}");
-        assert!(full(json!({"memory": "8Gi"}), json!({"memory": "7500Mi"})).is_some());
-        assert!(full(json!({"cpu": "8"}), json!({})).is_some(), "not counted yet");
+        let full = |hard: Value, used: Value| {
+            exceeded(&[quota(&json!({ "hard": hard }), &used)], &after, &more)
+        };
         assert_eq!(
-            full(json!({"services": "1", "limits.memory": "lots"}), json!({"services": "1"})),
+            full(
+                json!({"pods": 20, "limits.memory": "8Gi"}),
+                json!({"pods": "18", "limits.memory": "7Gi"})
+            ),
+            None
+        );
+        let message = full(json!({"count/pods": "20"}), json!({"count/pods": "19"})).unwrap();
+        assert!(
+            message.contains("ResourceQuota team allows 20 of count/pods"),
+            "{message}"
+        );
+        assert!(full(json!({"memory": "8Gi"}), json!({"memory": "7500Mi"})).is_some());
+        assert!(
+            full(json!({"cpu": "8"}), json!({})).is_some(),
+            "not counted yet"
+        );
+        assert_eq!(
+            full(
+                json!({"services": "1", "limits.memory": "lots"}),
+                json!({"services": "1"})
+            ),
             None,
             "unrelated and invalid limits are ignored"
         );
         let exactly = [("requests.cpu", 0.2 + 0.1 - 0.1)].into();
         let hundreds = quota(&json!({"hard": {"cpu": "300m"}}), &json!({"cpu": "100m"}));
-        assert_eq!(exceeded(&[hundreds], &after, &exactly), None, "an exact fit is allowed");
+        assert_eq!(
+            exceeded(&[hundreds], &after, &exactly),
+            None,
+            "an exact fit is allowed"
+        );
     }
 
     #[test]
@@ -156,9 +244,23 @@ mod tests {
             (json!(["NotBestEffort"]), true, false),
             (json!(["PriorityClass"]), false, false),
         ] {
-            let scoped = quota(&json!({"hard": {"pods": "1"}, "scopes": scopes}), &json!({"pods": "1"}));
-            let counts = |after: &Value| exceeded(std::slice::from_ref(&scoped), after, &[("pods", 1.0)].into()).is_some();
-            assert_eq!((counts(&deployment(3, "1Gi")), counts(&bare)), (usual, best_effort), "{scopes}");
+            let scoped = quota(
+                &json!({"hard": {"pods": "1"}, "scopes": scopes}),
+                &json!({"pods": "1"}),
+            );
+            let counts = |after: &Value| {
+                exceeded(
+                    std::slice::from_ref(&scoped),
+                    after,
+                    &[("pods", 1.0)].into(),
+                )
+                .is_some()
+            };
+            assert_eq!(
+                (counts(&deployment(3, "1Gi")), counts(&bare)),
+                (usual, best_effort),
+                "{scopes}"
+            );
         }
     }
 }

@@ -38,7 +38,12 @@ impl<O: Objects> Reader<O> {
     /// Creates a reader for this cluster with the default names of protected workloads.
     #[must_use]
     pub fn new(cluster: ClusterName, objects: O) -> Self {
-        Self { cluster, objects, protected: Protected::default(), allowed_namespaces: Vec::new() }
+        Self {
+            cluster,
+            objects,
+            protected: Protected::default(),
+            allowed_namespaces: Vec::new(),
+        }
     }
 
     pub(super) const fn cluster(&self) -> &ClusterName {
@@ -62,10 +67,14 @@ impl<O: Objects> Reader<O> {
     /// Limits the reader to these namespaces; an empty list means all.
     #[must_use]
     pub fn within(self, allowed_namespaces: Vec<String>) -> Self {
-        Self { allowed_namespaces, ..self }
+        Self {
+            allowed_namespaces,
+            ..self
+        }
     }
 
-    /// Returns the missing permissions, as `verb kind`, without which every action needs an approval (I13).
+    /// Returns the missing permissions, as `verb kind`, without which every action needs an
+    /// approval (I13).
     ///
     /// # Errors
     /// Returns an error if the server does not answer.
@@ -82,16 +91,25 @@ impl<O: Objects> Reader<O> {
 
 impl<O: Objects> Reader<O> {
     /// Reads the workloads of one namespace, or of all accessible ones.
-    pub(super) async fn namespaces(&self, namespace: Option<&str>) -> PortResult<BTreeMap<String, Namespace>> {
+    pub(super) async fn namespaces(
+        &self,
+        namespace: Option<&str>,
+    ) -> PortResult<BTreeMap<String, Namespace>> {
         let allowed_namespaces = match namespace {
-            None if !self.allowed_namespaces.is_empty() => self.allowed_namespaces.iter().map(|place| Some(place.as_str())).collect(),
+            None if !self.allowed_namespaces.is_empty() => self
+                .allowed_namespaces
+                .iter()
+                .map(|place| Some(place.as_str()))
+                .collect(),
             one_or_all => vec![one_or_all],
         };
         let mut namespaces: BTreeMap<String, Namespace> = BTreeMap::new();
         for place in allowed_namespaces {
             for kind in Namespace::KINDS {
                 for object in self.objects.list(kind, place).await? {
-                    let namespace = text(&object, "/metadata/namespace").unwrap_or_default().to_owned();
+                    let namespace = text(&object, "/metadata/namespace")
+                        .unwrap_or_default()
+                        .to_owned();
                     namespaces.entry(namespace).or_default().put(kind, object);
                 }
             }
@@ -99,37 +117,81 @@ impl<O: Objects> Reader<O> {
         Ok(namespaces)
     }
 
-    pub(super) fn services(&self, namespace: &Namespace, guards: &Guards, reserved: &BTreeMap<EntryId, u32>) -> Vec<Service> {
-        let (pods, sets) = (namespace.pods_by_deployment(), namespace.sets_by_deployment());
+    pub(super) fn services(
+        &self,
+        namespace: &Namespace,
+        guards: &Guards,
+        reserved: &BTreeMap<EntryId, u32>,
+    ) -> Vec<Service> {
+        let (pods, sets) = (
+            namespace.pods_by_deployment(),
+            namespace.sets_by_deployment(),
+        );
         let service = |deployment: &Value| {
-            let (place, name) = (text(deployment, "/metadata/namespace")?, text(deployment, "/metadata/name")?);
+            let (place, name) = (
+                text(deployment, "/metadata/namespace")?,
+                text(deployment, "/metadata/name")?,
+            );
             let facts = ServiceFacts {
                 disruptions_allowed: allowed(deployment, namespace.of(Kind::PodDisruptionBudget)),
                 guard: guards.of(deployment, &self.protected),
                 kept_ready: strategy::kept_ready(deployment),
-                ..facts(deployment, pods.get(name).map_or(&[], Vec::as_slice), reserved)
+                ..facts(
+                    deployment,
+                    pods.get(name).map_or(&[], Vec::as_slice),
+                    reserved,
+                )
             };
-            let sets: Vec<&Value> = sets.get(name).into_iter().flatten().copied().filter(|set| is_owned_by(set, deployment)).collect();
+            let sets: Vec<&Value> = sets
+                .get(name)
+                .into_iter()
+                .flatten()
+                .copied()
+                .filter(|set| is_owned_by(set, deployment))
+                .collect();
             let autoscaler = autoscaler_of(name, namespace.of(Kind::HorizontalPodAutoscaler));
-            Some((ServiceId::new(self.cluster.clone(), place, name), facts, Readings { autoscaler, ..readings(deployment, &sets) }))
+            Some((
+                ServiceId::new(self.cluster.clone(), place, name),
+                facts,
+                Readings {
+                    autoscaler,
+                    ..readings(deployment, &sets)
+                },
+            ))
         };
         namespace.of(Kind::Deployment).filter_map(service).collect()
     }
 }
 
 impl<O: Objects> ClusterReader for Reader<O> {
-    async fn read(&self, reserved: &BTreeMap<EntryId, u32>, _targets: &BTreeSet<ServiceId>) -> PortResult<Vec<Service>> {
+    async fn read(
+        &self,
+        reserved: &BTreeMap<EntryId, u32>,
+        _targets: &BTreeSet<ServiceId>,
+    ) -> PortResult<Vec<Service>> {
         let namespaces = self.namespaces(None).await?;
         let guards = Guards::read(&self.objects).await?;
-        Ok(namespaces.values().flat_map(|namespace| self.services(namespace, &guards, reserved)).collect())
+        Ok(namespaces
+            .values()
+            .flat_map(|namespace| self.services(namespace, &guards, reserved))
+            .collect())
     }
 
     async fn shows(&self, receipt: &Receipt) -> PortResult<bool> {
-        let Some(at) = receipt.object.delivered().filter(|at| at.kind == Kind::Deployment.as_str()) else {
+        let Some(at) = receipt
+            .object
+            .delivered()
+            .filter(|at| at.kind == Kind::Deployment.as_str())
+        else {
             return Ok(true);
         };
-        let deployments = self.objects.list(Kind::Deployment, Some(&at.namespace)).await?;
-        let deployment = deployments.iter().find(|deployment| text(deployment, "/metadata/name") == Some(at.name.as_str()));
+        let deployments = self
+            .objects
+            .list(Kind::Deployment, Some(&at.namespace))
+            .await?;
+        let deployment = deployments
+            .iter()
+            .find(|deployment| text(deployment, "/metadata/name") == Some(at.name.as_str()));
         Ok(deployment.is_some_and(|deployment| delivered::has_fields(deployment, &receipt.after)))
     }
 }
@@ -139,7 +201,10 @@ pub(super) fn text<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
 }
 
 pub(super) fn count(object: &Value, pointer: &str) -> Option<u32> {
-    object.pointer(pointer).and_then(Value::as_u64).and_then(|n| u32::try_from(n).ok())
+    object
+        .pointer(pointer)
+        .and_then(Value::as_u64)
+        .and_then(|n| u32::try_from(n).ok())
 }
 
 fn label<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
@@ -148,26 +213,36 @@ fn label<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
 
 /// Returns whether the `ReplicaSet` belongs to the Deployment.
 pub(super) fn is_owned_by(set: &Value, deployment: &Value) -> bool {
-    let owners = set.pointer("/metadata/ownerReferences").and_then(Value::as_array);
+    let owners = set
+        .pointer("/metadata/ownerReferences")
+        .and_then(Value::as_array);
     let metadata = &deployment["metadata"];
     owners.is_some_and(|owners| {
-        owners.iter().any(|owner| owner["kind"] == "Deployment" && owner["name"] == metadata["name"] && owner["uid"] == metadata["uid"])
+        owners.iter().any(|owner| {
+            owner["kind"] == "Deployment"
+                && owner["name"] == metadata["name"]
+                && owner["uid"] == metadata["uid"]
+        })
     })
 }
 
 /// Computes the facts of a service from its Deployment and pods.
 ///
-/// A rollout is in progress while the controller has not seen the newest generation, new pods are missing, or old pods are left. It belongs
-/// to Picket if Picket's stamp names the newest generation, and to another client otherwise. Missing ready pods count as disrupted by
-/// others, except for those that a rollout of Picket explains while its action has a reservation. After the reservation ends, nothing else
-/// would count them.
+/// A rollout is in progress while the controller has not seen the newest generation, new pods are
+/// missing, or old pods are left. It belongs to Picket if Picket's stamp names the newest
+/// generation, and to another client otherwise. Missing ready pods count as disrupted by others,
+/// except for those that a rollout of Picket explains while its action has a reservation. After the
+/// reservation ends, nothing else would count them.
 fn facts(deployment: &Value, pods: &[&Pod], reserved: &BTreeMap<EntryId, u32>) -> ServiceFacts {
     let desired = strategy::replicas(deployment);
     let own: Vec<&Pod> = pods.iter().copied().filter(|pod| pod.is_live).collect();
     let ready = own.iter().filter(|pod| pod.is_ready).count() as u32;
-    let entry =
-        stamp::read(deployment, stamp::ACTION_ID).filter(|_| rollout::is_in_progress(deployment) && rollout::is_by_picket(deployment));
-    let explained = entry.and_then(|entry| reserved.get(&EntryId::from(entry))).copied().unwrap_or(0);
+    let entry = stamp::read(deployment, stamp::ACTION_ID)
+        .filter(|_| rollout::is_in_progress(deployment) && rollout::is_by_picket(deployment));
+    let explained = entry
+        .and_then(|entry| reserved.get(&EntryId::from(entry)))
+        .copied()
+        .unwrap_or(0);
     ServiceFacts {
         ready,
         total: own.len() as u32,
@@ -184,34 +259,60 @@ fn facts(deployment: &Value, pods: &[&Pod], reserved: &BTreeMap<EntryId, u32>) -
     }
 }
 
-/// Returns the labels that the user's rules can refer to: those with Picket's prefix, without the prefix.
+/// Returns the labels that the user's rules can refer to: those with Picket's prefix, without the
+/// prefix.
 fn labels_for_rules(deployment: &Value) -> BTreeMap<String, String> {
-    let all = deployment.pointer("/metadata/labels").and_then(Value::as_object).into_iter().flatten();
-    let own = all.filter_map(|(key, value)| Some((key.strip_prefix("picket.dev/")?.to_owned(), value.as_str()?.to_owned())));
-    let mut own: Vec<_> = own.filter(|(key, _)| key != "tier" && key != "managed").collect();
+    let all = deployment
+        .pointer("/metadata/labels")
+        .and_then(Value::as_object)
+        .into_iter()
+        .flatten();
+    let own = all.filter_map(|(key, value)| {
+        Some((
+            key.strip_prefix("picket.dev/")?.to_owned(),
+            value.as_str()?.to_owned(),
+        ))
+    });
+    let mut own: Vec<_> = own
+        .filter(|(key, _)| key != "tier" && key != "managed")
+        .collect();
     // If there are too many labels, keep the one that Picket itself evaluates.
     own.sort_by_key(|(key, _)| key != SCALE_TO_ZERO);
     own.into_iter().take(LABELS_MAX).collect()
 }
 
-/// Returns the number of pods that every `PodDisruptionBudget` of the Deployment allows to disrupt, or `None` if there is no budget. A
-/// budget without a reported status allows none. Label expressions in selectors are assumed to match.
+/// Returns the number of pods that every `PodDisruptionBudget` of the Deployment allows to disrupt,
+/// or `None` if there is no budget. A budget without a reported status allows none. Label
+/// expressions in selectors are assumed to match.
 fn allowed<'a>(deployment: &Value, budgets: impl Iterator<Item = &'a Value>) -> Option<u32> {
     let labels = deployment.pointer("/spec/template/metadata/labels");
     let covers = |budget: &&Value| {
-        let wanted = budget.pointer("/spec/selector/matchLabels").and_then(Value::as_object);
-        wanted.is_none_or(|wanted| wanted.iter().all(|(key, value)| labels.and_then(|labels| labels.get(key)) == Some(value)))
+        let wanted = budget
+            .pointer("/spec/selector/matchLabels")
+            .and_then(Value::as_object);
+        wanted.is_none_or(|wanted| {
+            wanted
+                .iter()
+                .all(|(key, value)| labels.and_then(|labels| labels.get(key)) == Some(value))
+        })
     };
-    budgets.filter(covers).map(|budget| count(budget, "/status/disruptionsAllowed").unwrap_or(0)).min()
+    budgets
+        .filter(covers)
+        .map(|budget| count(budget, "/status/disruptionsAllowed").unwrap_or(0))
+        .min()
 }
 
-/// Returns whether an autoscaler sets the replicas of the Deployment with this name in its namespace.
+/// Returns whether an autoscaler sets the replicas of the Deployment with this name in its
+/// namespace.
 pub(super) fn scales(autoscaler: &Value, deployment: &str) -> bool {
     text(autoscaler, "/spec/scaleTargetRef/kind") == Some(Kind::Deployment.as_str())
         && text(autoscaler, "/spec/scaleTargetRef/name") == Some(deployment)
 }
 
-fn autoscaler_of<'a>(deployment: &str, mut autoscalers: impl Iterator<Item = &'a Value>) -> Option<Autoscaler> {
+fn autoscaler_of<'a>(
+    deployment: &str,
+    mut autoscalers: impl Iterator<Item = &'a Value>,
+) -> Option<Autoscaler> {
     let autoscaler = autoscalers.find(|autoscaler| scales(autoscaler, deployment))?;
     Some(Autoscaler {
         name: text(autoscaler, "/metadata/name")?.to_owned(),
@@ -220,8 +321,8 @@ fn autoscaler_of<'a>(deployment: &str, mut autoscalers: impl Iterator<Item = &'a
     })
 }
 
-/// Returns the values in the objects. `sets` contains the Deployment's own `ReplicaSet` objects. Usage, volumes and certificates come from
-/// telemetry.
+/// Returns the values in the objects. `sets` contains the Deployment's own `ReplicaSet` objects.
+/// Usage, volumes and certificates come from telemetry.
 fn readings(deployment: &Value, sets: &[&Value]) -> Readings {
     let main = containers::main(deployment);
     let resource = |pointer: &str| quantity::of(main?.pointer(pointer)?);
@@ -230,7 +331,8 @@ fn readings(deployment: &Value, sets: &[&Value]) -> Readings {
         memory_request_bytes: resource("/resources/requests/memory"),
         cpu_request_cores: resource("/resources/requests/cpu"),
         replicas_desired: count(deployment, "/spec/replicas"),
-        replicas_before_zero: replicas_before_zero(deployment).or_else(|| writers::replicas_before_zero(deployment)),
+        replicas_before_zero: replicas_before_zero(deployment)
+            .or_else(|| writers::replicas_before_zero(deployment)),
         revision: revisions::current_and_previous(deployment, sets),
         last_writes: writers::with_own_writes(deployment, last_writes(deployment, sets)),
         container: main.and_then(|c| c["name"].as_str()).map(ToOwned::to_owned),
@@ -239,19 +341,29 @@ fn readings(deployment: &Value, sets: &[&Value]) -> Readings {
     }
 }
 
-/// Returns the replicas before Picket scaled the workload to zero. If another client set zero, Picket does not undo it.
+/// Returns the replicas before Picket scaled the workload to zero. If another client set zero,
+/// Picket does not undo it.
 fn replicas_before_zero(deployment: &Value) -> Option<u32> {
-    let zero = count(deployment, "/spec/replicas") == Some(0) && manager_of(deployment, "f:replicas").as_deref() == Some(FIELD_MANAGER);
-    stamp::read(deployment, stamp::REPLICAS_BEFORE_ZERO).filter(|_| zero)?.parse().ok()
+    let zero = count(deployment, "/spec/replicas") == Some(0)
+        && manager_of(deployment, "f:replicas").as_deref() == Some(FIELD_MANAGER);
+    stamp::read(deployment, stamp::REPLICAS_BEFORE_ZERO)
+        .filter(|_| zero)?
+        .parse()
+        .ok()
 }
 
-/// Returns who wrote the replicas and the template last, and the names of the `ReplicaSet` objects of the current and the previous
-/// revision.
+/// Returns who wrote the replicas and the template last, and the names of the `ReplicaSet` objects
+/// of the current and the previous revision.
 fn last_writes(deployment: &Value, sets: &[&Value]) -> LastWrites {
-    let (current, before) = revisions(deployment, sets).map_or((None, None), |(current, before)| (Some(current), Some(before)));
+    let (current, before) = revisions(deployment, sets)
+        .map_or((None, None), |(current, before)| {
+            (Some(current), Some(before))
+        });
     let template = |wanted: Option<i64>| {
         let wanted = wanted?.to_string();
-        let of = |set: &&&Value| stamp::read(set, "deployment.kubernetes.io/revision") == Some(wanted.as_str());
+        let of = |set: &&&Value| {
+            stamp::read(set, "deployment.kubernetes.io/revision") == Some(wanted.as_str())
+        };
         text(sets.iter().find(of)?, "/metadata/name").map(ToOwned::to_owned)
     };
     LastWrites {
@@ -264,17 +376,29 @@ fn last_writes(deployment: &Value, sets: &[&Value]) -> LastWrites {
 
 /// Returns the manager that last wrote a field of the spec, according to `metadata.managedFields`.
 fn manager_of(deployment: &Value, field: &str) -> Option<String> {
-    let entries = deployment.pointer("/metadata/managedFields").and_then(Value::as_array)?;
+    let entries = deployment
+        .pointer("/metadata/managedFields")
+        .and_then(Value::as_array)?;
     let owns = |entry: &&Value| entry["fieldsV1"]["f:spec"].get(field).is_some();
     // The times are RFC 3339 in UTC with equal length, so they can be compared as text.
-    let newest = entries.iter().filter(owns).max_by_key(|entry| entry["time"].as_str().unwrap_or_default().to_owned())?;
+    let newest = entries
+        .iter()
+        .filter(owns)
+        .max_by_key(|entry| entry["time"].as_str().unwrap_or_default().to_owned())?;
     newest["manager"].as_str().map(ToOwned::to_owned)
 }
 
 fn revisions(deployment: &Value, sets: &[&Value]) -> Option<(i64, i64)> {
-    let revision = |object: &Value| stamp::read(object, "deployment.kubernetes.io/revision").and_then(|text| text.parse::<i64>().ok());
+    let revision = |object: &Value| {
+        stamp::read(object, "deployment.kubernetes.io/revision")
+            .and_then(|text| text.parse::<i64>().ok())
+    };
     let current = revision(deployment)?;
-    let previous = sets.iter().filter_map(|set| revision(set)).filter(|r| *r < current).max()?;
+    let previous = sets
+        .iter()
+        .filter_map(|set| revision(set))
+        .filter(|r| *r < current)
+        .max()?;
     Some((current, previous))
 }
 
@@ -300,9 +424,19 @@ mod tests {
             "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": if ready { "True" } else { "False" }}]}})
     }
 
-    async fn read_with(objects: &InMemoryObjects, reserved: &[(&str, u32)]) -> (ServiceId, ServiceFacts, Readings) {
-        let reserved = reserved.iter().map(|(entry, pods)| ((*entry).into(), *pods)).collect();
-        Reader::new("east".into(), objects.clone()).read(&reserved, &BTreeSet::new()).await.unwrap().remove(0)
+    async fn read_with(
+        objects: &InMemoryObjects,
+        reserved: &[(&str, u32)],
+    ) -> (ServiceId, ServiceFacts, Readings) {
+        let reserved = reserved
+            .iter()
+            .map(|(entry, pods)| ((*entry).into(), *pods))
+            .collect();
+        Reader::new("east".into(), objects.clone())
+            .read(&reserved, &BTreeSet::new())
+            .await
+            .unwrap()
+            .remove(0)
     }
 
     async fn read(objects: &InMemoryObjects) -> (ServiceId, ServiceFacts, Readings) {
@@ -328,12 +462,24 @@ mod tests {
         objects.put(other);
         let (service, facts, readings) = read(&objects).await;
         assert_eq!(service.to_string(), "east/shop/cart");
-        assert_eq!((facts.ready, facts.total, facts.desired, facts.disrupted_by_others, facts.tier), (2, 3, 3, 1, 1));
+        assert_eq!(
+            (
+                facts.ready,
+                facts.total,
+                facts.desired,
+                facts.disrupted_by_others,
+                facts.tier
+            ),
+            (2, 3, 3, 1, 1)
+        );
         assert!(!facts.foreign_rollout && !facts.protected);
         assert_eq!((facts.guard, facts.kept_ready), (Guard::Free, Some(3)));
         assert_eq!(readings.revision, Some((5, 4)));
         assert_eq!(readings.container.as_deref(), Some("cart"));
-        assert_eq!((readings.memory_limit_bytes, readings.cpu_request_cores), (Some(536_870_912.0), Some(0.25)));
+        assert_eq!(
+            (readings.memory_limit_bytes, readings.cpu_request_cores),
+            (Some(536_870_912.0), Some(0.25))
+        );
     }
 
     #[tokio::test]
@@ -352,7 +498,10 @@ mod tests {
         assert_eq!(facts.labels.len(), LABELS_MAX);
         assert!(facts.may_scale_to_zero(), "{:?}", facts.labels);
         assert!(
-            facts.labels.keys().all(|key| key.starts_with("rule-") || key == SCALE_TO_ZERO),
+            facts
+                .labels
+                .keys()
+                .all(|key| key.starts_with("rule-") || key == SCALE_TO_ZERO),
             "without the prefix, and without picket's own: {:?}",
             facts.labels
         );
@@ -365,28 +514,43 @@ mod tests {
         cart["spec"]["template"]["metadata"]["labels"] = json!({"app": "cart", "tier": "web"});
         objects.put(cart);
         assert_eq!(read(&objects).await.1.disruptions_allowed, None);
-        for (name, labels, allowed) in
-            [("a", json!({"app": "cart"}), json!(2)), ("b", json!({"tier": "web"}), json!(1)), ("other", json!({"app": "pay"}), json!(0))]
-        {
+        for (name, labels, allowed) in [
+            ("a", json!({"app": "cart"}), json!(2)),
+            ("b", json!({"tier": "web"}), json!(1)),
+            ("other", json!({"app": "pay"}), json!(0)),
+        ] {
             objects.put(json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": name, "namespace": "shop"},
                 "spec": {"selector": {"matchLabels": labels}}, "status": {"disruptionsAllowed": allowed}}));
         }
         assert_eq!(read(&objects).await.1.disruptions_allowed, Some(1));
         objects.put(json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "new", "namespace": "shop"},
             "spec": {"selector": {}}}));
-        assert_eq!(read(&objects).await.1.disruptions_allowed, Some(0), "the budget selects all pods and has no status yet");
+        assert_eq!(
+            read(&objects).await.1.disruptions_allowed,
+            Some(0),
+            "the budget selects all pods and has no status yet"
+        );
     }
 
     #[tokio::test]
     async fn reads_replicas_before_scale_to_zero() {
-        for (replicas, manager, before) in [(0, "picket", Some(3)), (0, "kubectl", None), (2, "picket", None)] {
+        for (replicas, manager, before) in [
+            (0, "picket", Some(3)),
+            (0, "kubectl", None),
+            (2, "picket", None),
+        ] {
             let objects = InMemoryObjects::default();
             let mut resting = deployment();
             resting["spec"]["replicas"] = json!(replicas);
             resting["metadata"]["annotations"][stamp::REPLICAS_BEFORE_ZERO] = json!("3");
-            resting["metadata"]["managedFields"] = json!([{"manager": manager, "fieldsV1": {"f:spec": {"f:replicas": {}}}}]);
+            resting["metadata"]["managedFields"] =
+                json!([{"manager": manager, "fieldsV1": {"f:spec": {"f:replicas": {}}}}]);
             objects.put(resting);
-            assert_eq!(read(&objects).await.2.replicas_before_zero, before, "{replicas} by {manager}");
+            assert_eq!(
+                read(&objects).await.2.replicas_before_zero,
+                before,
+                "{replicas} by {manager}"
+            );
         }
     }
 
@@ -401,7 +565,14 @@ mod tests {
                 "spec": {"maxReplicas": 9, "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": workload}}}),
             );
         }
-        assert_eq!(read(&objects).await.2.autoscaler, Some(Autoscaler { name: "cart-scaler".into(), min: 1, max: 9 }));
+        assert_eq!(
+            read(&objects).await.2.autoscaler,
+            Some(Autoscaler {
+                name: "cart-scaler".into(),
+                min: 1,
+                max: 9
+            })
+        );
     }
 
     #[tokio::test]
@@ -420,10 +591,18 @@ mod tests {
         rolling["metadata"]["annotations"][stamp::STAMPED_GENERATION] = json!("3");
         rolling["metadata"]["annotations"][stamp::ACTION_ID] = json!("act-1");
         objects.put(rolling);
-        for (reserved, others) in [(&[("act-1", 2)][..], 0), (&[("act-1", 1)], 1), (&[("act-2", 2)], 2), (&[], 2)] {
+        for (reserved, others) in [
+            (&[("act-1", 2)][..], 0),
+            (&[("act-1", 1)], 1),
+            (&[("act-2", 2)], 2),
+            (&[], 2),
+        ] {
             let (_, facts, _) = read_with(&objects, reserved).await;
             assert!(!facts.foreign_rollout);
-            assert_eq!(facts.disrupted_by_others, others, "{reserved:?}: unreserved pods count as disrupted by others");
+            assert_eq!(
+                facts.disrupted_by_others, others,
+                "{reserved:?}: unreserved pods count as disrupted by others"
+            );
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Tests that `docs/kubernetes-api.md` contains every request that Picket sends to an API server, and that the shipped roles grant exactly
-//! these requests.
+//! Tests that `docs/kubernetes-api.md` contains every request that Picket sends to an API server,
+//! and that the shipped roles grant exactly these requests.
 
 use super::conformance::{self, TestCluster as _};
 use super::server_tests::SimulatedServer;
@@ -34,24 +34,51 @@ type RequestLog = Arc<Mutex<BTreeSet<ApiRequest>>>;
 
 impl ApiRequest {
     fn of(request: &Request) -> Self {
-        let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let header = |name| {
+            request
+                .headers()
+                .get(name)
+                .and_then(|value| value.to_str().ok())
+                .unwrap_or_default()
+        };
         let who = match header(AUTHORIZATION) {
             "Bearer reads" => "observer",
             "Bearer writes" => "actuator",
             other => other,
         };
         let method = request.method().as_str();
-        let body = if method == "GET" { "" } else { header(CONTENT_TYPE) };
-        let watch = if request.uri().query().is_some_and(|query| query.contains("watch=true")) { WATCH } else { "" };
-        Self { who: who.into(), method: method.into(), path: pattern(request.uri().path()) + watch, body: body.into() }
+        let body = if method == "GET" {
+            ""
+        } else {
+            header(CONTENT_TYPE)
+        };
+        let watch = if request
+            .uri()
+            .query()
+            .is_some_and(|query| query.contains("watch=true"))
+        {
+            WATCH
+        } else {
+            ""
+        };
+        Self {
+            who: who.into(),
+            method: method.into(),
+            path: pattern(request.uri().path()) + watch,
+            body: body.into(),
+        }
     }
 
-    /// Returns the account and its permission in the notation of roles: `patch deployments.apps`. Returns `None` for access reviews, which
-    /// need no permission.
+    /// Returns the account and its permission in the notation of roles: `patch deployments.apps`.
+    /// Returns `None` for access reviews, which need no permission.
     fn rule(&self) -> Option<(String, String)> {
         let path = self.path.trim_end_matches(WATCH);
         let steps: Vec<_> = path.trim_matches('/').split('/').collect();
-        let (group, rest) = if steps[0] == "api" { ("", &steps[2..]) } else { (steps[1], &steps[3..]) };
+        let (group, rest) = if steps[0] == "api" {
+            ("", &steps[2..])
+        } else {
+            (steps[1], &steps[3..])
+        };
         let (plural, named) = match rest {
             ["namespaces", "{name}"] => ("namespaces".to_owned(), true),
             ["namespaces", _, plural, _, part] => (format!("{plural}/{part}"), true),
@@ -66,7 +93,8 @@ impl ApiRequest {
             ("POST", _) => "create",
             _ => "patch",
         };
-        (group != "authorization.k8s.io").then(|| (self.who.clone(), format!("{verb} {plural}.{group}")))
+        (group != "authorization.k8s.io")
+            .then(|| (self.who.clone(), format!("{verb} {plural}.{group}")))
     }
 }
 
@@ -82,7 +110,9 @@ fn crashing_pod() -> Value {
 /// Replaces the names in a path with placeholders.
 fn pattern(path: &str) -> String {
     let steps: Vec<_> = path.split('/').collect();
-    let Some(at) = steps.iter().position(|step| *step == "namespaces") else { return path.to_owned() };
+    let Some(at) = steps.iter().position(|step| *step == "namespaces") else {
+        return path.to_owned();
+    };
     let mut steps: Vec<String> = steps.into_iter().map(ToOwned::to_owned).collect();
     let below = steps.len() - at - 1;
     if let Some(name) = steps.get_mut(at + 1) {
@@ -98,9 +128,18 @@ fn pattern(path: &str) -> String {
 fn documented() -> BTreeSet<ApiRequest> {
     let rows = DOCUMENT.lines().filter_map(|line| {
         let cells: Vec<_> = line.split('|').map(str::trim).collect();
-        let (method, path) = cells.get(2)?.strip_prefix('`')?.strip_suffix('`')?.split_once(' ')?;
+        let (method, path) = cells
+            .get(2)?
+            .strip_prefix('`')?
+            .strip_suffix('`')?
+            .split_once(' ')?;
         let body = cells.get(3)?.trim_matches('`');
-        Some(ApiRequest { who: (*cells.get(1)?).to_owned(), method: method.to_owned(), path: path.to_owned(), body: body.to_owned() })
+        Some(ApiRequest {
+            who: (*cells.get(1)?).to_owned(),
+            method: method.to_owned(),
+            path: path.to_owned(),
+            body: body.to_owned(),
+        })
     });
     rows.collect()
 }
@@ -108,16 +147,37 @@ fn documented() -> BTreeSet<ApiRequest> {
 /// Returns the permissions in the shipped roles by service account.
 fn granted() -> BTreeSet<(String, String)> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(ROLES).unwrap();
-    let texts = |value: &Value| value.as_array().unwrap().iter().map(|text| text.as_str().unwrap().to_owned()).collect::<Vec<_>>();
+    let texts = |value: &Value| {
+        value
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|text| text.as_str().unwrap().to_owned())
+            .collect::<Vec<_>>()
+    };
     let mut granted = BTreeSet::new();
-    for binding in documents.iter().filter(|document| document["kind"] == "ClusterRoleBinding") {
-        let role = documents.iter().find(|d| d["kind"] == "ClusterRole" && d["metadata"]["name"] == binding["roleRef"]["name"]).unwrap();
+    for binding in documents
+        .iter()
+        .filter(|document| document["kind"] == "ClusterRoleBinding")
+    {
+        let role = documents
+            .iter()
+            .find(|d| {
+                d["kind"] == "ClusterRole" && d["metadata"]["name"] == binding["roleRef"]["name"]
+            })
+            .unwrap();
         let who = binding["subjects"][0]["name"].as_str().unwrap();
         for rule in role["rules"].as_array().unwrap() {
-            for (group, resource) in
-                texts(&rule["apiGroups"]).iter().flat_map(|g| texts(&rule["resources"]).into_iter().map(move |r| (g.clone(), r)))
-            {
-                granted.extend(texts(&rule["verbs"]).iter().map(|verb| (who.to_owned(), format!("{verb} {resource}.{group}"))));
+            for (group, resource) in texts(&rule["apiGroups"]).iter().flat_map(|g| {
+                texts(&rule["resources"])
+                    .into_iter()
+                    .map(move |r| (g.clone(), r))
+            }) {
+                granted.extend(
+                    texts(&rule["verbs"])
+                        .iter()
+                        .map(|verb| (who.to_owned(), format!("{verb} {resource}.{group}"))),
+                );
             }
         }
     }
@@ -138,30 +198,76 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     conformance::all(|| async { SimulatedServer::empty().with_layer(listen.clone()) }).await;
     let cluster = SimulatedServer::empty().with_layer(listen.clone());
     cluster.put_external(crashing_pod());
-    let reader = FollowedReader::new(KubernetesReader::new("east".into(), cluster.objects("reads")));
+    let reader = FollowedReader::new(KubernetesReader::new(
+        "east".into(),
+        cluster.objects("reads"),
+    ));
     let target = ServiceId::new("east", "shop", "cart");
-    reader.read(&BTreeMap::new(), &BTreeSet::from([target])).await.unwrap();
-    assert!(reader.usage().await.is_empty(), "the simulated cluster has no metrics server");
-    let watches = || seen.lock().unwrap().iter().filter(|asked| asked.path.ends_with(WATCH)).count();
+    reader
+        .read(&BTreeMap::new(), &BTreeSet::from([target]))
+        .await
+        .unwrap();
+    assert!(
+        reader.usage().await.is_empty(),
+        "the simulated cluster has no metrics server"
+    );
+    let watches = || {
+        seen.lock()
+            .unwrap()
+            .iter()
+            .filter(|asked| asked.path.ends_with(WATCH))
+            .count()
+    };
     let all_watched = async {
-        let has_read_log = || seen.lock().unwrap().iter().any(|asked| asked.path.ends_with("/log"));
+        let has_read_log = || {
+            seen.lock()
+                .unwrap()
+                .iter()
+                .any(|asked| asked.path.ends_with("/log"))
+        };
         while watches() < 21 || reader.problems(Timestamp(0)).await.is_none() || !has_read_log() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(std::time::Duration::from_secs(30), all_watched).await.unwrap();
+    tokio::time::timeout(std::time::Duration::from_secs(30), all_watched)
+        .await
+        .unwrap();
     let seen = seen.lock().unwrap().clone();
     let rows = |asked: &BTreeSet<ApiRequest>| {
-        asked.iter().map(|a| format!("| {} | `{} {}` | `{}` |", a.who, a.method, a.path, a.body)).collect::<Vec<_>>().join("\n")
+        asked
+            .iter()
+            .map(|a| format!("| {} | `{} {}` | `{}` |", a.who, a.method, a.path, a.body))
+            .collect::<Vec<_>>()
+            .join("\n")
     };
-    assert_eq!(seen, documented(), "the document's table must hold\n{}", rows(&seen));
-    assert_eq!(seen.iter().filter_map(ApiRequest::rule).collect::<BTreeSet<_>>(), granted(), "what is asked, and what the roles grant");
+    assert_eq!(
+        seen,
+        documented(),
+        "the document's table must hold\n{}",
+        rows(&seen)
+    );
+    assert_eq!(
+        seen.iter()
+            .filter_map(ApiRequest::rule)
+            .collect::<BTreeSet<_>>(),
+        granted(),
+        "what is asked, and what the roles grant"
+    );
 }
 
 #[test]
 fn names_are_left_out_of_paths() {
-    assert_eq!(pattern("/api/v1/namespaces/shop/secrets/tls"), "/api/v1/namespaces/{namespace}/secrets/{name}");
-    assert_eq!(pattern("/api/v1/namespaces/shop"), "/api/v1/namespaces/{name}");
-    assert_eq!(pattern("/apis/apps/v1/namespaces/shop/replicasets"), "/apis/apps/v1/namespaces/{namespace}/replicasets");
+    assert_eq!(
+        pattern("/api/v1/namespaces/shop/secrets/tls"),
+        "/api/v1/namespaces/{namespace}/secrets/{name}"
+    );
+    assert_eq!(
+        pattern("/api/v1/namespaces/shop"),
+        "/api/v1/namespaces/{name}"
+    );
+    assert_eq!(
+        pattern("/apis/apps/v1/namespaces/shop/replicasets"),
+        "/apis/apps/v1/namespaces/{namespace}/replicasets"
+    );
     assert_eq!(pattern("/api/v1/pods"), "/api/v1/pods");
 }

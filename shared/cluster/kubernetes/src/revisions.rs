@@ -1,10 +1,12 @@
-//! Reads the revisions of a Deployment: its `ReplicaSet` objects, each with a number and a pod template.
+//! Reads the revisions of a Deployment: its `ReplicaSet` objects, each with a number and a pod
+//! template.
 
 use super::{reader, stamp};
 use serde_json::Value;
 
 const REVISION: &str = "deployment.kubernetes.io/revision";
-/// The annotation with the time of a restart, written by `kubectl rollout restart` and by Picket. It does not change what runs.
+/// The annotation with the time of a restart, written by `kubectl rollout restart` and by Picket.
+/// It does not change what runs.
 pub(super) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 /// The label that the controller adds to each template.
 const TEMPLATE_HASH: &str = "pod-template-hash";
@@ -19,26 +21,36 @@ pub(super) fn newest<'a>(deployment: &Value, sets: &'a [Value]) -> Option<&'a Va
 }
 
 fn find_revision<'a>(deployment: &Value, sets: &'a [Value], revision: i64) -> Option<&'a Value> {
-    sets.iter().find(|set| reader::is_owned_by(set, deployment) && number(set) == Some(revision))
+    sets.iter()
+        .find(|set| reader::is_owned_by(set, deployment) && number(set) == Some(revision))
 }
 
 /// Returns the pod template of a revision without the controller's label.
 pub(super) fn template(deployment: &Value, sets: &[Value], revision: i64) -> Option<Value> {
-    let mut template = find_revision(deployment, sets, revision)?.pointer("/spec/template")?.clone();
+    let mut template = find_revision(deployment, sets, revision)?
+        .pointer("/spec/template")?
+        .clone();
     if let Some(Value::Object(labels)) = template.pointer_mut("/metadata/labels") {
         labels.remove(TEMPLATE_HASH);
     }
     Some(template)
 }
 
-/// Returns whether a rollback has replaced this revision with an older one. The older `ReplicaSet` was created earlier but has a higher
-/// revision number since the rollback.
+/// Returns whether a rollback has replaced this revision with an older one. The older `ReplicaSet`
+/// was created earlier but has a higher revision number since the rollback.
 pub(super) fn was_rolled_back(sets: &[Value], deployment: &Value, revision: i64) -> bool {
-    let created = |set: &Value| reader::text(set, "/metadata/creationTimestamp").map(ToOwned::to_owned);
-    let Some(made) = find_revision(deployment, sets, revision).and_then(created) else { return false };
-    let own = sets.iter().filter(|set| reader::is_owned_by(set, deployment));
+    let created =
+        |set: &Value| reader::text(set, "/metadata/creationTimestamp").map(ToOwned::to_owned);
+    let Some(made) = find_revision(deployment, sets, revision).and_then(created) else {
+        return false;
+    };
+    let own = sets
+        .iter()
+        .filter(|set| reader::is_owned_by(set, deployment));
     // The times are RFC 3339 in UTC with equal length, so they can be compared as text.
-    own.filter(|set| number(set) > Some(revision)).filter_map(created).any(|other| other < made)
+    own.filter(|set| number(set) > Some(revision))
+        .filter_map(created)
+        .any(|other| other < made)
 }
 
 /// Returns whether two templates are equal apart from restarts.
@@ -49,7 +61,10 @@ pub(super) fn is_equivalent(one: &Value, other: &Value) -> bool {
 /// Returns the template without the time of a restart, the controller's label and empty values.
 pub(super) fn normalize(template: &Value) -> Value {
     let mut template = template.clone();
-    for (pointer, key) in [("/metadata/annotations", RESTARTED_AT), ("/metadata/labels", TEMPLATE_HASH)] {
+    for (pointer, key) in [
+        ("/metadata/annotations", RESTARTED_AT),
+        ("/metadata/labels", TEMPLATE_HASH),
+    ] {
         if let Some(Value::Object(entries)) = template.pointer_mut(pointer) {
             entries.remove(key);
         }
@@ -65,22 +80,36 @@ fn without_empty(value: Value) -> Value {
         _ => false,
     };
     match value {
-        Value::Object(map) => {
-            Value::Object(map.into_iter().map(|(key, value)| (key, without_empty(value))).filter(|(_, value)| !is_empty(value)).collect())
-        }
+        Value::Object(map) => Value::Object(
+            map.into_iter()
+                .map(|(key, value)| (key, without_empty(value)))
+                .filter(|(_, value)| !is_empty(value))
+                .collect(),
+        ),
         Value::Array(list) => Value::Array(list.into_iter().map(without_empty).collect()),
         value => value,
     }
 }
 
-/// Returns the current revision and the newest earlier one with a different template. A `ReplicaSet` without a stored template counts as
-/// different.
+/// Returns the current revision and the newest earlier one with a different template. A
+/// `ReplicaSet` without a stored template counts as different.
 pub(super) fn current_and_previous(deployment: &Value, sets: &[&Value]) -> Option<(i64, i64)> {
     let current = number(deployment)?;
     let template = |set: &Value| set.pointer("/spec/template").map(normalize);
-    let running = sets.iter().find(|set| number(set) == Some(current)).and_then(|set| template(set));
-    let others = sets.iter().filter(|set| running.is_none() || template(set) != running);
-    Some((current, others.filter_map(|set| number(set)).filter(|revision| *revision < current).max()?))
+    let running = sets
+        .iter()
+        .find(|set| number(set) == Some(current))
+        .and_then(|set| template(set));
+    let others = sets
+        .iter()
+        .filter(|set| running.is_none() || template(set) != running);
+    Some((
+        current,
+        others
+            .filter_map(|set| number(set))
+            .filter(|revision| *revision < current)
+            .max()?,
+    ))
 }
 
 #[cfg(test)]
@@ -99,7 +128,8 @@ mod tests {
     #[test]
     fn detects_rolled_back_revision() {
         let owner = json!({"kind": "Deployment", "name": "cart", "uid": "u"});
-        let deployment = json!({"metadata": {"name": "cart", "uid": "u", "annotations": { REVISION: "4" }}});
+        let deployment =
+            json!({"metadata": {"name": "cart", "uid": "u", "annotations": { REVISION: "4" }}});
         let made = |revision: i64, day: u8| {
             let mut set = set(revision, "cart", None);
             set["metadata"]["creationTimestamp"] = json!(format!("2026-12-{day:02}T00:00:00Z"));
@@ -115,11 +145,28 @@ mod tests {
     #[test]
     fn skips_restarts_of_current_release() {
         let deployment = json!({"metadata": {"annotations": { REVISION: "4" }}});
-        let sets = [set(1, "cart:1", None), set(2, "cart:2", None), set(3, "cart:2", Some("monday")), set(4, "cart:2", Some("today"))];
+        let sets = [
+            set(1, "cart:1", None),
+            set(2, "cart:2", None),
+            set(3, "cart:2", Some("monday")),
+            set(4, "cart:2", Some("today")),
+        ];
         let sets: Vec<&Value> = sets.iter().collect();
         assert_eq!(current_and_previous(&deployment, &sets), Some((4, 1)));
-        assert_eq!(current_and_previous(&deployment, &sets[1..]), None, "there is nothing else to go back to");
-        let bare: Vec<Value> = (2..5).map(|revision| json!({"metadata": {"annotations": { REVISION: revision.to_string() }}})).collect();
-        assert_eq!(current_and_previous(&deployment, &bare.iter().collect::<Vec<_>>()), Some((4, 3)), "templates were not kept");
+        assert_eq!(
+            current_and_previous(&deployment, &sets[1..]),
+            None,
+            "there is nothing else to go back to"
+        );
+        let bare: Vec<Value> = (2..5)
+            .map(
+                |revision| json!({"metadata": {"annotations": { REVISION: revision.to_string() }}}),
+            )
+            .collect();
+        assert_eq!(
+            current_and_previous(&deployment, &bare.iter().collect::<Vec<_>>()),
+            Some((4, 3)),
+            "templates were not kept"
+        );
     }
 }

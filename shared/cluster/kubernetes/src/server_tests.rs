@@ -1,8 +1,12 @@
-//! Runs the conformance suite, and tests that need a server, against the API server of a simulated cluster.
+//! Runs the conformance suite, and tests that need a server, against the API server of a simulated
+//! cluster.
 
 use super::conformance::{self, TestCluster};
 use super::objects::{Kind, Mode, Objects as _};
-use super::{ApiObjects, ClusterAccess, FollowedReader, KubernetesExecutor, KubernetesReader, client, client_from_router};
+use super::{
+    ApiObjects, ClusterAccess, FollowedReader, KubernetesExecutor, KubernetesReader, client,
+    client_from_router,
+};
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn};
@@ -28,7 +32,10 @@ const START: Timestamp = Timestamp(1_700_000_000_000);
 const TIMEOUT_MS: u64 = 2000;
 
 fn tokens() -> ApiTokens {
-    ApiTokens { read: "reads".into(), write: "writes".into() }
+    ApiTokens {
+        read: "reads".into(),
+        write: "writes".into(),
+    }
 }
 
 type RouterLayer = Arc<dyn Fn(axum::Router) -> axum::Router + Send + Sync>;
@@ -40,22 +47,39 @@ pub(super) struct SimulatedServer {
 
 impl SimulatedServer {
     pub fn new() -> Self {
-        Self { cluster: Arc::new(Mutex::new(SimCluster::new("east", 1, START, SimParameters::default()))), layer: None }
+        Self {
+            cluster: Arc::new(Mutex::new(SimCluster::new(
+                "east",
+                1,
+                START,
+                SimParameters::default(),
+            ))),
+            layer: None,
+        }
     }
 
     /// Adds a layer between the clients and the API.
-    pub fn with_layer(self, layer: impl Fn(axum::Router) -> axum::Router + Send + Sync + 'static) -> Self {
-        Self { layer: Some(Arc::new(layer)), ..self }
+    pub fn with_layer(
+        self,
+        layer: impl Fn(axum::Router) -> axum::Router + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            layer: Some(Arc::new(layer)),
+            ..self
+        }
     }
 
-    /// Creates a cluster without the simulated services, so that it contains only the suite's objects.
+    /// Creates a cluster without the simulated services, so that it contains only the suite's
+    /// objects.
     pub fn empty() -> Self {
         let made = Self::new();
         {
             let store = &mut made.cluster.lock().unwrap().store;
             for kind in Kind::ALL {
                 for object in store.list(&kind.api_version(), kind.as_str(), None) {
-                    store.delete(&ObjectKey::of(&object).unwrap(), None).unwrap();
+                    store
+                        .delete(&ObjectKey::of(&object).unwrap(), None)
+                        .unwrap();
                 }
             }
         }
@@ -68,7 +92,10 @@ impl SimulatedServer {
 
     /// Returns a client with all permissions that is not subject to the fence.
     pub fn admin(&self) -> kube::Client {
-        client_from_router(router_with_admin(self.cluster.clone(), tokens(), "admin".into()), "admin")
+        client_from_router(
+            router_with_admin(self.cluster.clone(), tokens(), "admin".into()),
+            "admin",
+        )
     }
 
     pub fn objects(&self, token: &str) -> ApiObjects {
@@ -91,7 +118,10 @@ impl TestCluster for SimulatedServer {
     fn put_external(&self, mut object: Value) {
         let store = &mut self.cluster.lock().unwrap().store;
         if store.get(&ObjectKey::of(&object).unwrap()).is_some() {
-            object["metadata"].as_object_mut().unwrap().remove("resourceVersion");
+            object["metadata"]
+                .as_object_mut()
+                .unwrap()
+                .remove("resourceVersion");
             store.replace(object).unwrap();
         } else {
             store.create(object).unwrap();
@@ -101,7 +131,12 @@ impl TestCluster for SimulatedServer {
     fn read(&self, at: &ObjectRef) -> Option<Value> {
         let api_version = Kind::of(&at.kind).unwrap().api_version();
         let key = ObjectKey::new(&api_version, &at.kind, &at.namespace, &at.name);
-        self.cluster.lock().unwrap().store.get(&key).map(|object| (**object).clone())
+        self.cluster
+            .lock()
+            .unwrap()
+            .store
+            .get(&key)
+            .map(|object| (**object).clone())
     }
 
     fn spec_changes(&self, at: &ObjectRef) -> u64 {
@@ -110,7 +145,10 @@ impl TestCluster for SimulatedServer {
             Err(StoreError::Gone { oldest, .. }) => store.events_after(oldest - 1),
             events => events,
         };
-        let of_it = events.unwrap().into_iter().filter(|event| event.key.kind == at.kind && event.key.name == at.name);
+        let of_it = events
+            .unwrap()
+            .into_iter()
+            .filter(|event| event.key.kind == at.kind && event.key.name == at.name);
         let mut specs: Vec<Value> = of_it.map(|event| event.object["spec"].clone()).collect();
         specs.dedup();
         specs.len() as u64
@@ -130,54 +168,113 @@ async fn watches_and_lists_agree() {
     let (listed, followed) = (lists(), FollowedReader::new(lists()));
     let key = ObjectKey::new("apps/v1", "Deployment", &service.namespace, &service.name);
     for replicas in [7, 2] {
-        world.cluster.lock().unwrap().store.update(&key, |deployment| deployment["spec"]["replicas"] = json!(replicas));
+        world
+            .cluster
+            .lock()
+            .unwrap()
+            .store
+            .update(&key, |deployment| {
+                deployment["spec"]["replicas"] = json!(replicas)
+            });
         let expected = read(&listed, &BTreeSet::new()).await;
         let at_once = read(&followed, &BTreeSet::from([service.clone()])).await;
-        assert_eq!(at_once[&service], expected[&service], "the target of an open action is read directly");
+        assert_eq!(
+            at_once[&service], expected[&service],
+            "the target of an open action is read directly"
+        );
         let follows = async { while read(&followed, &BTreeSet::new()).await != expected {} };
-        tokio::time::timeout(std::time::Duration::from_secs(30), follows).await.unwrap();
+        tokio::time::timeout(std::time::Duration::from_secs(30), follows)
+            .await
+            .unwrap();
     }
 }
 
-async fn read(reader: &impl ClusterReader, targets: &BTreeSet<ServiceId>) -> BTreeMap<ServiceId, (ServiceFacts, Readings)> {
+async fn read(
+    reader: &impl ClusterReader,
+    targets: &BTreeSet<ServiceId>,
+) -> BTreeMap<ServiceId, (ServiceFacts, Readings)> {
     let services = reader.read(&BTreeMap::new(), targets).await.unwrap();
-    services.into_iter().map(|(service, facts, readings)| (service, (facts, readings))).collect()
+    services
+        .into_iter()
+        .map(|(service, facts, readings)| (service, (facts, readings)))
+        .collect()
 }
 
 #[tokio::test]
 async fn read_credentials_cannot_prepare_or_write() {
     let world = SimulatedServer::new();
     let service = first_service(&world).await;
-    let work = Work::Do { action: Action { service: service.clone(), remediation: Remediation::RolloutRestart } };
-    let answer = KubernetesExecutor::new(world.objects("reads")).prepare(&work).await;
-    assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("cannot get")), "{answer:?}");
+    let work = Work::Do {
+        action: Action {
+            service: service.clone(),
+            remediation: Remediation::RolloutRestart,
+        },
+    };
+    let answer = KubernetesExecutor::new(world.objects("reads"))
+        .prepare(&work)
+        .await;
+    assert!(
+        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("cannot get")),
+        "{answer:?}"
+    );
     let at = Kind::Deployment.named(&service.namespace, &service.name);
-    let answer = world.objects("reads").patch(&at, &json!({"spec": {"replicas": 1}}), Mode::Commit).await;
-    assert!(matches!(answer, Err(PortError::Refused { .. })), "{answer:?}");
+    let answer = world
+        .objects("reads")
+        .patch(&at, &json!({"spec": {"replicas": 1}}), Mode::Commit)
+        .await;
+    assert!(
+        matches!(answer, Err(PortError::Refused { .. })),
+        "{answer:?}"
+    );
     let answer = world.objects("nobody's").get(&at).await;
-    assert!(matches!(answer, Err(PortError::Unavailable { .. })), "{answer:?}");
+    assert!(
+        matches!(answer, Err(PortError::Unavailable { .. })),
+        "{answer:?}"
+    );
 }
 
 async fn first_service(world: &SimulatedServer) -> ServiceId {
-    let services =
-        KubernetesReader::new("east".into(), world.objects("reads")).read(&Default::default(), &Default::default()).await.unwrap();
-    services.into_iter().find(|(_, facts, _)| !facts.protected).unwrap().0
+    let services = KubernetesReader::new("east".into(), world.objects("reads"))
+        .read(&Default::default(), &Default::default())
+        .await
+        .unwrap();
+    services
+        .into_iter()
+        .find(|(_, facts, _)| !facts.protected)
+        .unwrap()
+        .0
 }
 
 #[tokio::test]
 async fn reads_healthy_cluster() {
     let world = SimulatedServer::new();
-    let services =
-        KubernetesReader::new("east".into(), world.objects("reads")).read(&Default::default(), &Default::default()).await.unwrap();
+    let services = KubernetesReader::new("east".into(), world.objects("reads"))
+        .read(&Default::default(), &Default::default())
+        .await
+        .unwrap();
     assert!(services.len() > 5);
     for (service, facts, readings) in &services {
-        assert_eq!((facts.ready, facts.total), (facts.desired, facts.desired), "{service}: {facts:?}");
-        assert!(facts.desired > 0 && !facts.foreign_rollout && facts.disrupted_by_others == 0, "{service}: {facts:?}");
+        assert_eq!(
+            (facts.ready, facts.total),
+            (facts.desired, facts.desired),
+            "{service}: {facts:?}"
+        );
+        assert!(
+            facts.desired > 0 && !facts.foreign_rollout && facts.disrupted_by_others == 0,
+            "{service}: {facts:?}"
+        );
         assert!((1..=3).contains(&facts.tier));
-        assert_eq!((facts.guard, facts.kept_ready), (Guard::Free, Some(facts.desired - facts.desired / 4)), "{service}");
+        assert_eq!(
+            (facts.guard, facts.kept_ready),
+            (Guard::Free, Some(facts.desired - facts.desired / 4)),
+            "{service}"
+        );
         assert_eq!(readings.container.as_deref(), Some(service.name.as_str()));
         assert_eq!(readings.replicas_desired, Some(facts.desired));
-        assert!(readings.memory_limit_bytes.is_some() && readings.cpu_request_cores.is_some(), "{service}: {readings:?}");
+        assert!(
+            readings.memory_limit_bytes.is_some() && readings.cpu_request_cores.is_some(),
+            "{service}: {readings:?}"
+        );
     }
 }
 
@@ -195,10 +292,21 @@ async fn detects_cluster_dependencies_regardless_of_name() {
     world.cluster.lock().unwrap().run_single("fraud");
     let reader = KubernetesReader::new("east".into(), world.objects("reads"));
     assert_eq!(reader.missing_rights().await.unwrap(), Vec::<String>::new());
-    for (service, facts, _) in reader.read(&Default::default(), &Default::default()).await.unwrap() {
-        let guard = depended.iter().find(|(name, ..)| *name == service.name).map_or(Guard::Free, |(.., guard)| *guard);
+    for (service, facts, _) in reader
+        .read(&Default::default(), &Default::default())
+        .await
+        .unwrap()
+    {
+        let guard = depended
+            .iter()
+            .find(|(name, ..)| *name == service.name)
+            .map_or(Guard::Free, |(.., guard)| *guard);
         assert_eq!(facts.guard, guard, "{service}");
-        assert_eq!(facts.kept_ready == Some(0), service.name == "fraud", "{service}");
+        assert_eq!(
+            facts.kept_ready == Some(0),
+            service.name == "fraud",
+            "{service}"
+        );
     }
 }
 
@@ -207,13 +315,25 @@ async fn detects_cluster_dependencies_regardless_of_name() {
 async fn guard_is_unknown_without_list_permission() {
     let world = SimulatedServer::new().with_layer(|router| {
         router.layer(from_fn(|request: Request, next: Next| async move {
-            if request.uri().path().ends_with("/apiservices") { StatusCode::FORBIDDEN.into_response() } else { next.run(request).await }
+            if request.uri().path().ends_with("/apiservices") {
+                StatusCode::FORBIDDEN.into_response()
+            } else {
+                next.run(request).await
+            }
         }))
     });
     let reader = KubernetesReader::new("east".into(), world.objects("reads"));
     assert_eq!(reader.missing_rights().await.unwrap(), ["list apiservices"]);
-    let services = reader.read(&Default::default(), &Default::default()).await.unwrap();
-    assert!(!services.is_empty() && services.iter().all(|(_, facts, _)| facts.guard == Guard::Unknown));
+    let services = reader
+        .read(&Default::default(), &Default::default())
+        .await
+        .unwrap();
+    assert!(
+        !services.is_empty()
+            && services
+                .iter()
+                .all(|(_, facts, _)| facts.guard == Guard::Unknown)
+    );
 }
 
 #[tokio::test]
@@ -221,11 +341,26 @@ async fn sends_token_over_tcp() {
     let world = SimulatedServer::new();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let server = tokio::spawn(axum::serve(listener, router(world.cluster.clone(), tokens())).into_future());
-    let access = ClusterAccess { url, token: "reads".into(), ca_pem: None };
+    let server =
+        tokio::spawn(axum::serve(listener, router(world.cluster.clone(), tokens())).into_future());
+    let access = ClusterAccess {
+        url,
+        token: "reads".into(),
+        ca_pem: None,
+    };
     let objects = ApiObjects::new(client(&access).unwrap(), TIMEOUT_MS);
     assert!(!objects.list(Kind::Pod, None).await.unwrap().is_empty());
-    let stranger = ApiObjects::new(client(&ClusterAccess { token: "no".into(), ..access }).unwrap(), TIMEOUT_MS);
-    assert!(matches!(stranger.list(Kind::Pod, None).await, Err(PortError::Unavailable { .. })));
+    let stranger = ApiObjects::new(
+        client(&ClusterAccess {
+            token: "no".into(),
+            ..access
+        })
+        .unwrap(),
+        TIMEOUT_MS,
+    );
+    assert!(matches!(
+        stranger.list(Kind::Pod, None).await,
+        Err(PortError::Unavailable { .. })
+    ));
     server.abort();
 }

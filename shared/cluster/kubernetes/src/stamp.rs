@@ -1,4 +1,5 @@
-//! Defines the annotations with which Picket marks its writes (stamps) and blocks outdated ones (fences).
+//! Defines the annotations with which Picket marks its writes (stamps) and blocks outdated ones
+//! (fences).
 
 use super::objects::Kind;
 use super::patch::Fields;
@@ -14,10 +15,12 @@ use serde_json::{Value, json};
 pub const ACTION_ID: &str = "picket.dev/action-id";
 /// The highest token that this object has accepted (I3).
 pub const FENCING_TOKEN: &str = "picket.dev/fencing-token";
-/// The `metadata.generation` that Picket's write created. A rollout of a later generation belongs to another client.
+/// The `metadata.generation` that Picket's write created. A rollout of a later generation belongs
+/// to another client.
 pub const STAMPED_GENERATION: &str = "picket.dev/stamped-generation";
 
-/// The replicas of a workload before Picket scaled it to zero. Picket restores this number when the workload is needed again.
+/// The replicas of a workload before Picket scaled it to zero. Picket restores this number when the
+/// workload is needed again.
 pub const REPLICAS_BEFORE_ZERO: &str = "picket.dev/replicas-before-zero";
 
 /// Returns the JSON pointer of an annotation.
@@ -27,7 +30,11 @@ pub(super) fn annotation(key: &str) -> String {
 
 /// Returns the value of an annotation.
 pub(super) fn read<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
-    object.get("metadata")?.get("annotations")?.get(key)?.as_str()
+    object
+        .get("metadata")?
+        .get("annotations")?
+        .get(key)?
+        .as_str()
 }
 
 /// Returns the token on an object.
@@ -41,21 +48,41 @@ pub(super) fn is_stamped_by(object: &Value, entry: &EntryId) -> bool {
 }
 
 pub(super) fn rfc3339(at: Timestamp) -> Result<String, String> {
-    k8s_openapi::jiff::Timestamp::from_millisecond(at.0).map(|t| t.to_string()).map_err(|e| format!("{at} is not a valid time: {e}"))
+    k8s_openapi::jiff::Timestamp::from_millisecond(at.0)
+        .map(|t| t.to_string())
+        .map_err(|e| format!("{at} is not a valid time: {e}"))
 }
 
 /// Returns the fields that stamp a write.
-pub(super) fn fields(at: &ObjectRef, target: Option<&Value>, work: &Work, entry: &EntryId, token: FencingToken) -> Fields {
-    let mut fields = Fields::from([(annotation(ACTION_ID), json!(entry.as_str())), (annotation(FENCING_TOKEN), json!(token.to_string()))]);
-    // The server increases the generation by one for a write that changes the spec, and every action on an object with a generation does.
+pub(super) fn fields(
+    at: &ObjectRef,
+    target: Option<&Value>,
+    work: &Work,
+    entry: &EntryId,
+    token: FencingToken,
+) -> Fields {
+    let mut fields = Fields::from([
+        (annotation(ACTION_ID), json!(entry.as_str())),
+        (annotation(FENCING_TOKEN), json!(token.to_string())),
+    ]);
+    // The server increases the generation by one for a write that changes the spec, and every
+    // action on an object with a generation does.
     if generation::counts_specs(at) {
-        let existing = target.and_then(|object| object.pointer("/metadata/generation")).and_then(Value::as_i64).unwrap_or(0);
-        fields.insert(annotation(STAMPED_GENERATION), json!((existing + 1).to_string()));
+        let existing = target
+            .and_then(|object| object.pointer("/metadata/generation"))
+            .and_then(Value::as_i64)
+            .unwrap_or(0);
+        fields.insert(
+            annotation(STAMPED_GENERATION),
+            json!((existing + 1).to_string()),
+        );
     }
     if generation::counts_annotations(at) {
         fields.insert(annotation(generation::FENCED_GENERATIONS), Value::Null);
     }
-    if let Some(cause) = history::change_cause(work, entry).filter(|_| at.kind == Kind::Deployment.as_str()) {
+    if let Some(cause) =
+        history::change_cause(work, entry).filter(|_| at.kind == Kind::Deployment.as_str())
+    {
         fields.insert(annotation(history::CHANGE_CAUSE), json!(cause));
     }
     fields
@@ -63,8 +90,10 @@ pub(super) fn fields(at: &ObjectRef, target: Option<&Value>, work: &Work, entry:
 
 /// Returns a fence that blocks all writes of `claim`.
 ///
-/// One more than the claim's token is enough. The tokens of a scope strictly increase (I2), so the next claim has at least this token, and
-/// the API server refuses only lower ones.
+/// One more than the claim's token is enough. The tokens of a scope strictly increase (I2), so the
+/// next claim has at least this token, and the API server refuses only lower ones.
 pub(super) fn above(claim: FencingToken, existing: Option<FencingToken>) -> FencingToken {
-    existing.unwrap_or_default().max(FencingToken(claim.0.saturating_add(1)))
+    existing
+        .unwrap_or_default()
+        .max(FencingToken(claim.0.saturating_add(1)))
 }

@@ -1,4 +1,5 @@
-//! Computes how many pods a rollout of a Deployment may take down at the same time (Kubernetes documentation, "Deployments", "Strategy").
+//! Computes how many pods a rollout of a Deployment may take down at the same time (Kubernetes
+//! documentation, "Deployments", "Strategy").
 
 use super::reader::count;
 use picket_core::facts::PODS_MAX;
@@ -7,12 +8,16 @@ use serde_json::Value;
 /// The API server's default for `maxUnavailable` and `maxSurge`.
 const DEFAULT_PERCENT: u32 = 25;
 
-/// Returns the desired number of pods. The upper bound keeps a Deployment with an absurd number from blocking the reading of its cluster.
+/// Returns the desired number of pods. The upper bound keeps a Deployment with an absurd number
+/// from blocking the reading of its cluster.
 pub(super) fn replicas(deployment: &Value) -> u32 {
-    count(deployment, "/spec/replicas").unwrap_or(1).min(PODS_MAX)
+    count(deployment, "/spec/replicas")
+        .unwrap_or(1)
+        .min(PODS_MAX)
 }
 
-/// Returns the number of pods that a rollout may make unavailable before new ones are ready, or `None` if the strategy is unknown.
+/// Returns the number of pods that a rollout may make unavailable before new ones are ready, or
+/// `None` if the strategy is unknown.
 pub(super) fn max_unavailable(deployment: &Value) -> Option<u32> {
     let replicas = replicas(deployment);
     match deployment.pointer("/spec/strategy/type").map(Value::as_str) {
@@ -27,13 +32,22 @@ pub(super) fn max_unavailable(deployment: &Value) -> Option<u32> {
             .filter(|declared| !declared.is_null());
         declared.map_or(Some(Share::Percent(DEFAULT_PERCENT)), Share::read)
     };
-    let (unavailable, surge) = (of("maxUnavailable")?.rounded_down(replicas), of("maxSurge")?.rounded_up(replicas));
-    // A rollout that may neither add nor remove a pod could never start, so the controller removes one.
-    let unavailable = if unavailable == 0 && surge == 0 { 1 } else { unavailable };
+    let (unavailable, surge) = (
+        of("maxUnavailable")?.rounded_down(replicas),
+        of("maxSurge")?.rounded_up(replicas),
+    );
+    // A rollout that may neither add nor remove a pod could never start, so the controller removes
+    // one.
+    let unavailable = if unavailable == 0 && surge == 0 {
+        1
+    } else {
+        unavailable
+    };
     Some(unavailable.min(replicas))
 }
 
-/// Returns the minimum number of pods that stay ready during a rollout if all are ready before, or `None` if it is unknown.
+/// Returns the minimum number of pods that stay ready during a rollout if all are ready before, or
+/// `None` if it is unknown.
 pub(super) fn kept_ready(deployment: &Value) -> Option<u32> {
     Some(replicas(deployment) - max_unavailable(deployment)?)
 }
@@ -47,7 +61,10 @@ enum Share {
 impl Share {
     fn read(declared: &Value) -> Option<Self> {
         match declared {
-            Value::Number(pods) => pods.as_u64().and_then(|pods| u32::try_from(pods).ok()).map(Self::Pods),
+            Value::Number(pods) => pods
+                .as_u64()
+                .and_then(|pods| u32::try_from(pods).ok())
+                .map(Self::Pods),
             Value::String(text) => text.strip_suffix('%')?.parse().ok().map(Self::Percent),
             _ => None,
         }
@@ -63,7 +80,9 @@ impl Share {
     fn rounded_up(&self, replicas: u32) -> u32 {
         match self {
             Self::Pods(pods) => *pods,
-            Self::Percent(percent) => saturate_u32((u64::from(replicas) * u64::from(*percent)).div_ceil(100)),
+            Self::Percent(percent) => {
+                saturate_u32((u64::from(replicas) * u64::from(*percent)).div_ceil(100))
+            }
         }
     }
 }
@@ -99,7 +118,11 @@ mod tests {
             (3, rolling(json!(9), json!(0)), 0),
             (0, rolling(json!(1), json!(1)), 0),
         ] {
-            assert_eq!(kept(replicas, &strategy), Some(keeps), "{replicas} replicas, {strategy}");
+            assert_eq!(
+                kept(replicas, &strategy),
+                Some(keeps),
+                "{replicas} replicas, {strategy}"
+            );
         }
     }
 

@@ -1,4 +1,5 @@
-//! Reads CPU and memory usage of containers from the cluster's metrics API, for clusters whose telemetry contains neither.
+//! Reads CPU and memory usage of containers from the cluster's metrics API, for clusters whose
+//! telemetry contains neither.
 
 use super::error::Call;
 use super::{ApiObjects, reader::text};
@@ -26,30 +27,57 @@ pub(super) struct PodInfo {
 impl ApiObjects {
     /// Reads the usage of all pods.
     pub(super) async fn usage(&self) -> PortResult<Value> {
-        self.call("usage of pods".to_owned(), Call::Read, "GET", PATH.to_owned(), "application/json", Vec::new()).await
+        self.call(
+            "usage of pods".to_owned(),
+            Call::Read,
+            "GET",
+            PATH.to_owned(),
+            "application/json",
+            Vec::new(),
+        )
+        .await
     }
 }
 
 /// Converts the usage to telemetry, grouped by namespace. Unknown pods are left out.
-pub(super) fn signals(cluster: &ClusterName, usage: &Value, pod_of: impl Fn(&str, &str) -> Option<PodInfo>) -> Vec<SignalBatch> {
+pub(super) fn signals(
+    cluster: &ClusterName,
+    usage: &Value,
+    pod_of: impl Fn(&str, &str) -> Option<PodInfo>,
+) -> Vec<SignalBatch> {
     let mut batches: BTreeMap<String, Vec<Signal>> = BTreeMap::new();
     for pod in usage["items"].as_array().into_iter().flatten() {
-        let (Some(namespace), Some(name)) = (text(pod, "/metadata/namespace"), text(pod, "/metadata/name")) else { continue };
+        let (Some(namespace), Some(name)) = (
+            text(pod, "/metadata/namespace"),
+            text(pod, "/metadata/name"),
+        ) else {
+            continue;
+        };
         let at = text(pod, "/timestamp").and_then(|at| at.parse::<jiff::Timestamp>().ok());
-        let (Some(at), Some(known)) = (at, pod_of(namespace, name)) else { continue };
+        let (Some(at), Some(known)) = (at, pod_of(namespace, name)) else {
+            continue;
+        };
         for container in pod["containers"].as_array().into_iter().flatten() {
-            let Some(container_name) = text(container, "/name") else { continue };
+            let Some(container_name) = text(container, "/name") else {
+                continue;
+            };
             let resource = Resource {
                 service: known.workload.clone(),
                 pod: Some(name.to_owned()),
-                attributes: [("k8s.container.name", container_name), (SignalBatch::SOURCE, "metrics.k8s.io")]
-                    .map(|(key, value)| (key.to_owned(), value.to_owned()))
-                    .into_iter()
-                    .collect(),
+                attributes: [
+                    ("k8s.container.name", container_name),
+                    (SignalBatch::SOURCE, "metrics.k8s.io"),
+                ]
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .into_iter()
+                .collect(),
                 ..Resource::default()
             };
             let of = |pointer: &str| container.pointer(pointer).and_then(quantity::of);
-            let limit = known.memory_limits.get(container_name).and_then(|limit| quantity::parse(limit));
+            let limit = known
+                .memory_limits
+                .get(container_name)
+                .and_then(|limit| quantity::parse(limit));
             let measures = [
                 ("container.cpu.usage", "{cpu}", of("/usage/cpu")),
                 ("container.memory.working_set", "By", of("/usage/memory")),
@@ -65,14 +93,23 @@ pub(super) fn signals(cluster: &ClusterName, usage: &Value, pod_of: impl Fn(&str
                     value: MetricValue::Gauge { value: value? },
                 }))
             });
-            batches.entry(namespace.to_owned()).or_default().extend(points);
+            batches
+                .entry(namespace.to_owned())
+                .or_default()
+                .extend(points);
         }
     }
     let mut made = Vec::new();
     for (namespace, signals) in batches {
         for part in signals.chunks(SIGNALS_MAX) {
             let (cluster, namespace, signals) = (cluster.clone(), namespace.clone(), part.to_vec());
-            made.push(SignalBatch { cluster, namespace, kind: SignalKind::Metrics, replay: false, signals });
+            made.push(SignalBatch {
+                cluster,
+                namespace,
+                kind: SignalKind::Metrics,
+                replay: false,
+                signals,
+            });
         }
     }
     made
@@ -93,15 +130,24 @@ mod tests {
             {"metadata": {"name": "gone", "namespace": "shop"}, "timestamp": "2026-01-05T09:00:00Z", "containers": []}]});
         let known = |_: &str, pod: &str| {
             let workload = ServiceId::of_workload("east", "shop", "StatefulSet", "db");
-            (pod == "db-0").then(|| PodInfo { workload, memory_limits: [("db".to_owned(), "128Mi".to_owned())].into() })
+            (pod == "db-0").then(|| PodInfo {
+                workload,
+                memory_limits: [("db".to_owned(), "128Mi".to_owned())].into(),
+            })
         };
         let batches = signals(&"east".into(), &usage, known);
-        let [batch] = batches.as_slice() else { panic!("{batches:?}") };
+        let [batch] = batches.as_slice() else {
+            panic!("{batches:?}")
+        };
         let read: Vec<(&str, f64)> = batch
             .signals
             .iter()
             .map(|signal| match signal {
-                Signal::Metric(MetricPoint { name, value: MetricValue::Gauge { value }, .. }) => (name.as_str(), *value),
+                Signal::Metric(MetricPoint {
+                    name,
+                    value: MetricValue::Gauge { value },
+                    ..
+                }) => (name.as_str(), *value),
                 other => panic!("{other:?}"),
             })
             .collect();

@@ -1,4 +1,5 @@
-//! Finds out whether Picket wrote a workload last. The server does not record this, because Picket gives up the ownership of its fields.
+//! Finds out whether Picket wrote a workload last. The server does not record this, because Picket
+//! gives up the ownership of its fields.
 
 use super::api::FIELD_MANAGER;
 use super::reader::count;
@@ -6,22 +7,35 @@ use super::{rollout, stamp};
 use picket_core::foreign::LastWrites;
 use serde_json::Value;
 
-/// Returns the last writes according to the server, corrected for Picket's own. Otherwise the previous owner of a field would appear to
-/// have changed it.
+/// Returns the last writes according to the server, corrected for Picket's own. Otherwise the
+/// previous owner of a field would appear to have changed it.
 pub(super) fn with_own_writes(deployment: &Value, known: LastWrites) -> LastWrites {
     if !rollout::is_by_picket(deployment) {
         return known;
     }
     let picket = || Some(FIELD_MANAGER.to_owned());
-    LastWrites { replicas_by: picket(), template_by: picket(), ..known }
+    LastWrites {
+        replicas_by: picket(),
+        template_by: picket(),
+        ..known
+    }
 }
 
-/// Returns the replicas before Picket scaled the workload to zero, while it is at zero. No manager owns the number of replicas then.
+/// Returns the replicas before Picket scaled the workload to zero, while it is at zero. No manager
+/// owns the number of replicas then.
 pub(super) fn replicas_before_zero(deployment: &Value) -> Option<u32> {
-    let entries = deployment.pointer("/metadata/managedFields").and_then(Value::as_array);
-    let is_owned = entries.into_iter().flatten().any(|entry| entry.pointer("/fieldsV1/f:spec/f:replicas").is_some());
+    let entries = deployment
+        .pointer("/metadata/managedFields")
+        .and_then(Value::as_array);
+    let is_owned = entries
+        .into_iter()
+        .flatten()
+        .any(|entry| entry.pointer("/fieldsV1/f:spec/f:replicas").is_some());
     let is_scaled_to_zero = count(deployment, "/spec/replicas") == Some(0) && !is_owned;
-    stamp::read(deployment, stamp::REPLICAS_BEFORE_ZERO).filter(|_| is_scaled_to_zero)?.parse().ok()
+    stamp::read(deployment, stamp::REPLICAS_BEFORE_ZERO)
+        .filter(|_| is_scaled_to_zero)?
+        .parse()
+        .ok()
 }
 
 #[cfg(test)]
@@ -31,18 +45,32 @@ mod tests {
 
     #[test]
     fn attributes_own_writes_to_picket() {
-        let known = LastWrites { replicas_by: None, template_by: Some("helm".into()), ..LastWrites::default() };
-        let deployment =
-            |generation: i64| json!({"metadata": {"generation": generation, "annotations": { stamp::STAMPED_GENERATION: "4" }}});
-        assert_eq!(with_own_writes(&deployment(4), known.clone()).template_by.as_deref(), Some("picket"));
-        assert_eq!(with_own_writes(&deployment(5), known.clone()), known, "changed since");
+        let known = LastWrites {
+            replicas_by: None,
+            template_by: Some("helm".into()),
+            ..LastWrites::default()
+        };
+        let deployment = |generation: i64| json!({"metadata": {"generation": generation, "annotations": { stamp::STAMPED_GENERATION: "4" }}});
+        assert_eq!(
+            with_own_writes(&deployment(4), known.clone())
+                .template_by
+                .as_deref(),
+            Some("picket")
+        );
+        assert_eq!(
+            with_own_writes(&deployment(5), known.clone()),
+            known,
+            "changed since"
+        );
     }
 
     #[test]
     fn ignores_zero_replicas_owned_by_another_manager() {
         let resting = |replicas: u32, owner: &Value| {
-            replicas_before_zero(&json!({"metadata": {"annotations": { stamp::REPLICAS_BEFORE_ZERO: "3" },
-                "managedFields": [{"manager": "kubectl", "fieldsV1": {"f:spec": owner}}]}, "spec": { "replicas": replicas }}))
+            replicas_before_zero(
+                &json!({"metadata": {"annotations": { stamp::REPLICAS_BEFORE_ZERO: "3" },
+                "managedFields": [{"manager": "kubectl", "fieldsV1": {"f:spec": owner}}]}, "spec": { "replicas": replicas }}),
+            )
         };
         assert_eq!(resting(0, &json!({"f:template": {}})), Some(3));
         assert_eq!(resting(0, &json!({"f:replicas": {}})), None);

@@ -38,11 +38,20 @@ impl Span {
     }
 }
 
-const UNITS: [(&str, i64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
+const UNITS: [(&str, i64); 5] = [
+    ("d", 86_400_000),
+    ("h", 3_600_000),
+    ("m", 60_000),
+    ("s", 1000),
+    ("ms", 1),
+];
 
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (unit, size) = UNITS.into_iter().find(|(_, size)| self.ms % size == 0 && self.ms >= *size).unwrap_or(("ms", 1));
+        let (unit, size) = UNITS
+            .into_iter()
+            .find(|(_, size)| self.ms % size == 0 && self.ms >= *size)
+            .unwrap_or(("ms", 1));
         write!(f, "{}{unit}", self.ms / size)
     }
 }
@@ -57,12 +66,24 @@ impl TryFrom<String> for Span {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        let bad = || format!("`{text}` is not a duration: use an integer followed by ms, s, m, h or d, as in `30s`");
+        let bad = || {
+            format!(
+                "`{text}` is not a duration: use an integer followed by ms, s, m, h or d, as in \
+                 `30s`"
+            )
+        };
         let digits = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
         let (number, unit) = text.split_at(digits);
         let number: i64 = number.parse().map_err(|_| bad())?;
-        let size = UNITS.into_iter().find(|(name, _)| *name == unit).ok_or_else(bad)?.1;
-        number.checked_mul(size).map(|ms| Self { ms }).ok_or_else(bad)
+        let size = UNITS
+            .into_iter()
+            .find(|(name, _)| *name == unit)
+            .ok_or_else(bad)?
+            .1;
+        number
+            .checked_mul(size)
+            .map(|ms| Self { ms })
+            .ok_or_else(bad)
     }
 }
 
@@ -80,7 +101,13 @@ mod tests {
 
     #[test]
     fn parses_and_formats_durations() {
-        for (text, ms) in [("250ms", 250), ("30s", 30_000), ("15m", 900_000), ("2h", 7_200_000), ("7d", 604_800_000)] {
+        for (text, ms) in [
+            ("250ms", 250),
+            ("30s", 30_000),
+            ("15m", 900_000),
+            ("2h", 7_200_000),
+            ("7d", 604_800_000),
+        ] {
             let span = Span::try_from(text.to_owned()).unwrap();
             assert_eq!((span.ms(), span.to_string().as_str()), (ms, text));
         }

@@ -52,11 +52,13 @@ pub enum LockProvider {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct EtcdServers {
-    /// Members of one etcd cluster, as `http://HOST:PORT` or `https://HOST:PORT`. If one does not respond, Picket tries the next.
+    /// Members of one etcd cluster, as `http://HOST:PORT` or `https://HOST:PORT`. If one does not
+    /// respond, Picket tries the next.
     pub endpoints: Vec<String>,
     /// Credentials and TLS settings.
     pub access: ServerAccess,
-    /// `json`, the default, uses etcd's JSON gateway. `grpc` needs a build with the feature `etcd-client`.
+    /// `json`, the default, uses etcd's JSON gateway. `grpc` needs a build with the feature
+    /// `etcd-client`.
     #[serde(skip_serializing_if = "EtcdClient::is_default")]
     pub client: EtcdClient,
 }
@@ -78,7 +80,11 @@ impl EtcdClient {
 
 impl Default for EtcdServers {
     fn default() -> Self {
-        Self { endpoints: vec!["http://127.0.0.1:2379".to_owned()], access: ServerAccess::default(), client: EtcdClient::default() }
+        Self {
+            endpoints: vec!["http://127.0.0.1:2379".to_owned()],
+            access: ServerAccess::default(),
+            client: EtcdClient::default(),
+        }
     }
 }
 
@@ -94,11 +100,15 @@ pub struct RedisServer {
 
 impl Default for RedisServer {
     fn default() -> Self {
-        Self { url: "redis://127.0.0.1:6379/0".to_owned(), access: ServerAccess::default() }
+        Self {
+            url: "redis://127.0.0.1:6379/0".to_owned(),
+            access: ServerAccess::default(),
+        }
     }
 }
 
-/// Credentials and TLS settings for a lock server. Secrets are read from files, never from the configuration.
+/// Credentials and TLS settings for a lock server. Secrets are read from files, never from the
+/// configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ServerAccess {
@@ -120,29 +130,52 @@ const PREFIX_MAX: usize = 200;
 impl DistributedLocks {
     /// Returns how much of a permit's lifetime the outer lock may take, in ms; 0 without one.
     pub(super) fn outer_call_ms(&self) -> i64 {
-        if self.provider == LockProvider::Raft { 0 } else { self.call_timeout.ms() }
+        if self.provider == LockProvider::Raft {
+            0
+        } else {
+            self.call_timeout.ms()
+        }
     }
 
     pub(super) fn check(&self, problems: &mut Vec<Problem>) {
         let mut must = |holds: bool, key: &str, why: &str| {
             if !holds {
-                problems.push(Problem::new(&format!("orchestration.distributed_locks.{key}"), why));
+                problems.push(Problem::new(
+                    &format!("orchestration.distributed_locks.{key}"),
+                    why,
+                ));
             }
         };
-        must((1..=3600).contains(&self.ttl_seconds), "ttl_seconds", "must be between 1 and 3600");
+        must(
+            (1..=3600).contains(&self.ttl_seconds),
+            "ttl_seconds",
+            "must be between 1 and 3600",
+        );
         let prefix = &self.key_prefix;
         must(
             !prefix.is_empty()
                 && prefix.len() <= PREFIX_MAX
                 && !prefix.ends_with('/')
-                && prefix.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'/' | b'-' | b'.' | b'_' | b':')),
+                && prefix.bytes().all(|b| {
+                    b.is_ascii_alphanumeric() || matches!(b, b'/' | b'-' | b'.' | b'_' | b':')
+                }),
             "key_prefix",
             "must be 1 to 200 letters, digits and / - . _ : without a slash at the end",
         );
-        must((100..=10_000).contains(&self.call_timeout.ms()), "call_timeout", "must be between 100ms and 10s");
-        let etcd_ok =
-            |url: &String| strip_scheme(url, &["http://", "https://"]).is_some_and(|place| !place.trim_end_matches('/').contains('/'));
-        must(!self.etcd.endpoints.is_empty(), "etcd.endpoints", "name at least one http://HOST:PORT or https://HOST:PORT");
+        must(
+            (100..=10_000).contains(&self.call_timeout.ms()),
+            "call_timeout",
+            "must be between 100ms and 10s",
+        );
+        let etcd_ok = |url: &String| {
+            strip_scheme(url, &["http://", "https://"])
+                .is_some_and(|place| !place.trim_end_matches('/').contains('/'))
+        };
+        must(
+            !self.etcd.endpoints.is_empty(),
+            "etcd.endpoints",
+            "name at least one http://HOST:PORT or https://HOST:PORT",
+        );
         must(
             self.etcd.endpoints.iter().all(etcd_ok),
             "etcd.endpoints",
@@ -156,14 +189,18 @@ impl DistributedLocks {
         must(
             strip_scheme(&self.redis.url, &["redis://", "rediss://"]).is_some(),
             "redis.url",
-            "must be redis://HOST:PORT/DATABASE or rediss://HOST:PORT/DATABASE; put credentials in redis.access",
+            "must be redis://HOST:PORT/DATABASE or rediss://HOST:PORT/DATABASE; put credentials \
+             in redis.access",
         );
         must(
             self.redis.access.username.is_empty() || !self.redis.access.password_file.is_empty(),
             "redis.access.username",
             "needs password_file",
         );
-        for (key, access) in [("etcd.access", &self.etcd.access), ("redis.access", &self.redis.access)] {
+        for (key, access) in [
+            ("etcd.access", &self.etcd.access),
+            ("redis.access", &self.redis.access),
+        ] {
             must(
                 access.client_cert_file.is_empty() == access.client_key_file.is_empty(),
                 &format!("{key}.client_cert_file"),
@@ -177,7 +214,9 @@ impl DistributedLocks {
 /// account, because a password in a URL ends up in logs.
 fn strip_scheme<'a>(url: &'a str, schemes: &[&str]) -> Option<&'a str> {
     let rest = schemes.iter().find_map(|scheme| url.strip_prefix(scheme))?;
-    let plain = !rest.is_empty() && !rest.starts_with('/') && rest.bytes().all(|b| b.is_ascii_graphic() && b != b'@');
+    let plain = !rest.is_empty()
+        && !rest.starts_with('/')
+        && rest.bytes().all(|b| b.is_ascii_graphic() && b != b'@');
     plain.then_some(rest)
 }
 
@@ -188,7 +227,14 @@ mod tests {
     fn keys(locks: &DistributedLocks) -> Vec<String> {
         let mut problems = Vec::new();
         locks.check(&mut problems);
-        problems.into_iter().map(|p| p.key.trim_start_matches("orchestration.distributed_locks.").to_owned()).collect()
+        problems
+            .into_iter()
+            .map(|p| {
+                p.key
+                    .trim_start_matches("orchestration.distributed_locks.")
+                    .to_owned()
+            })
+            .collect()
     }
 
     #[test]
@@ -203,22 +249,65 @@ mod tests {
         assert_eq!(with(|l| l.ttl_seconds = 0), ["ttl_seconds"]);
         assert_eq!(with(|l| l.ttl_seconds = 3601), ["ttl_seconds"]);
         for prefix in ["", "locks/", "lo cks", "l\u{f6}cks", "a\nb", "{tag}"] {
-            let locks = DistributedLocks { key_prefix: prefix.into(), ..good.clone() };
+            let locks = DistributedLocks {
+                key_prefix: prefix.into(),
+                ..good.clone()
+            };
             assert_eq!(keys(&locks), ["key_prefix"], "{prefix:?}");
         }
-        assert_eq!(with(|l| l.call_timeout = Span::from_ms(99)), ["call_timeout"]);
+        assert_eq!(
+            with(|l| l.call_timeout = Span::from_ms(99)),
+            ["call_timeout"]
+        );
         assert_eq!(with(|l| l.etcd.endpoints.clear()), ["etcd.endpoints"]);
-        for url in ["127.0.0.1:2379", "https://", "https://me:secret@host:2379", "http://host:2379/v3", "redis://host:6379"] {
-            let locks = DistributedLocks { etcd: EtcdServers { endpoints: vec![url.into()], ..good.etcd.clone() }, ..good.clone() };
+        for url in [
+            "127.0.0.1:2379",
+            "https://",
+            "https://me:secret@host:2379",
+            "http://host:2379/v3",
+            "redis://host:6379",
+        ] {
+            let locks = DistributedLocks {
+                etcd: EtcdServers {
+                    endpoints: vec![url.into()],
+                    ..good.etcd.clone()
+                },
+                ..good.clone()
+            };
             assert_eq!(keys(&locks), ["etcd.endpoints"], "{url}");
         }
-        for url in ["127.0.0.1:6379", "redis://", "redis:///0", "redis://:secret@host:6379", "http://host:6379"] {
-            let locks = DistributedLocks { redis: RedisServer { url: url.into(), ..good.redis.clone() }, ..good.clone() };
+        for url in [
+            "127.0.0.1:6379",
+            "redis://",
+            "redis:///0",
+            "redis://:secret@host:6379",
+            "http://host:6379",
+        ] {
+            let locks = DistributedLocks {
+                redis: RedisServer {
+                    url: url.into(),
+                    ..good.redis.clone()
+                },
+                ..good.clone()
+            };
             assert_eq!(keys(&locks), ["redis.url"], "{url}");
         }
-        assert_eq!(with(|l| l.etcd.access.username = "picket".into()), ["etcd.access.username"]);
-        assert_eq!(with(|l| l.redis.access.username = "picket".into()), ["redis.access.username"]);
-        assert_eq!(with(|l| l.redis.access.password_file = "p".into()), Vec::<String>::new(), "Redis knows passwords without an account");
-        assert_eq!(with(|l| l.redis.access.client_key_file = "k".into()), ["redis.access.client_cert_file"]);
+        assert_eq!(
+            with(|l| l.etcd.access.username = "picket".into()),
+            ["etcd.access.username"]
+        );
+        assert_eq!(
+            with(|l| l.redis.access.username = "picket".into()),
+            ["redis.access.username"]
+        );
+        assert_eq!(
+            with(|l| l.redis.access.password_file = "p".into()),
+            Vec::<String>::new(),
+            "Redis knows passwords without an account"
+        );
+        assert_eq!(
+            with(|l| l.redis.access.client_key_file = "k".into()),
+            ["redis.access.client_cert_file"]
+        );
     }
 }

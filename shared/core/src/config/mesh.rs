@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Mesh {
-    /// Folder with `ca.pem`, one certificate and key per role, and the permit key (`picket pki init`).
+    /// Folder with `ca.pem`, one certificate and key per role, and the permit key
+    /// (`picket pki init`).
     pub pki_dir: String,
     /// Directory for persistent data: Raft log, journal and audit log.
     pub data_dir: String,
@@ -24,13 +25,15 @@ pub struct Mesh {
     pub otlp_http_listen: String,
     /// Address on which the dashboard listens.
     pub dashboard_listen: String,
-    /// Hosts (`NAME:PORT`) that the dashboard accepts in addition to loopback, such as a published container port. The dashboard has no sign-in.
+    /// Hosts (`NAME:PORT`) that the dashboard accepts in addition to loopback, such as a published
+    /// container port. The dashboard has no sign-in.
     pub dashboard_hosts: Vec<String>,
     /// URL that receives pages by HTTP POST. If empty, pages are only logged.
     pub page_url: String,
     /// Interval between checks of the baselines.
     pub look_interval: Span,
-    /// The agents that are expected to run. A listed agent that sends no reports is shown as unhealthy.
+    /// The agents that are expected to run. A listed agent that sends no reports is shown as
+    /// unhealthy.
     pub agents: Vec<AgentKind>,
     /// The clusters that Picket manages.
     pub clusters: Vec<Cluster>,
@@ -42,7 +45,9 @@ impl Default for Mesh {
             pki_dir: "pki".to_owned(),
             data_dir: "data".to_owned(),
             nats_url: "nats://127.0.0.1:4222".to_owned(),
-            coordinators: (1..=3).map(|id| (id, format!("127.0.0.1:{}", 7000 + id))).collect(),
+            coordinators: (1..=3)
+                .map(|id| (id, format!("127.0.0.1:{}", 7000 + id)))
+                .collect(),
             otlp_grpc_listen: "127.0.0.1:4317".to_owned(),
             otlp_http_listen: "127.0.0.1:4318".to_owned(),
             dashboard_listen: "127.0.0.1:8080".to_owned(),
@@ -67,7 +72,8 @@ pub struct Cluster {
     pub api_ca_file: String,
     /// File with the observer's bearer token.
     pub read_token_file: String,
-    /// Kubeconfig file that the observer uses instead of `api_url` and `read_token_file`. If only `context` is set, it uses $KUBECONFIG or ~/.kube/config.
+    /// Kubeconfig file that the observer uses instead of `api_url` and `read_token_file`. If only
+    /// `context` is set, it uses $KUBECONFIG or ~/.kube/config.
     pub kubeconfig: String,
     /// Kubeconfig context; empty for the current one.
     pub context: String,
@@ -77,18 +83,22 @@ pub struct Cluster {
     pub write_token_file: String,
     /// File with the token that authenticates this cluster's telemetry.
     pub ingest_token_file: String,
-    /// URL of a Prometheus-compatible server that the observer queries (docs/prometheus.md); empty for none.
+    /// URL of a Prometheus-compatible server that the observer queries (docs/prometheus.md); empty
+    /// for none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub prometheus_url: String,
     /// File with the bearer token for Prometheus; empty for none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub prometheus_token_file: String,
-    /// Label matchers that select this cluster's series in Prometheus, such as `cluster="east"`; empty for all.
+    /// Label matchers that select this cluster's series in Prometheus, such as `cluster="east"`;
+    /// empty for all.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub prometheus_matchers: String,
-    /// File that maps namespaces to the git repositories through which the actuator changes them (docs/gitops.md); empty for none.
+    /// File that maps namespaces to the git repositories through which the actuator changes them
+    /// (docs/gitops.md); empty for none.
     pub gitops_file: String,
-    /// File that lists the services that run on AWS or Azure, with separate credentials for the observer and the actuator (docs/clouds.md); empty for none.
+    /// File that lists the services that run on AWS or Azure, with separate credentials for the
+    /// observer and the actuator (docs/clouds.md); empty for none.
     pub clouds_file: String,
     /// True for a simulated cluster: its actuator honours permits of the demonstration CA.
     pub simulated: bool,

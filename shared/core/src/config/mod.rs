@@ -11,7 +11,9 @@ mod timing;
 mod validate;
 
 pub use duration::Span;
-pub use locks::{DistributedLocks, EtcdClient, EtcdServers, LockProvider, RedisServer, ServerAccess};
+pub use locks::{
+    DistributedLocks, EtcdClient, EtcdServers, LockProvider, RedisServer, ServerAccess,
+};
 pub use mesh::{Cluster, Mesh};
 pub use models::{ModelPrice, ModelServer, Models, provider_of};
 pub use protected::Protected;
@@ -63,10 +65,12 @@ section! {
     Observability {
         /// The collector that forwards OTLP to the gateway, `host:port`.
         otel_endpoint: String = "127.0.0.1:4317".to_owned(),
-        /// `off` or `network_flow`. Picket has no eBPF probe: OBI or Beyla must send the network flows.
+        /// `off` or `network_flow`. Picket has no eBPF probe: OBI or Beyla must send the network
+        /// flows.
         #[serde(skip_serializing_if = "Option::is_none")]
         ebpf_probe_depth: Option<ProbeDepth> = None,
-        /// How often the service graph is published. An edge expires after twenty intervals without a call.
+        /// How often the service graph is published. An edge expires after twenty intervals without
+        /// a call.
         dependency_graph_refresh_interval: Span = Span::from_s(30),
     }
 }
@@ -90,7 +94,8 @@ section! {
         anomaly_threshold_sigma: f64 = 3.0,
         /// Share of normal points that the Isolation Forest flags, 0..0.5.
         isolation_forest_contamination: f64 = 0.05,
-        /// Observed time without requests after which a workload counts as idle. The time must also reach three times the workload's longest earlier pause (docs/savings.md).
+        /// Observed time without requests after which a workload counts as idle. The time must also
+        /// reach three times the workload's longest earlier pause (docs/savings.md).
         idle_window: Span = Span::from_s(14 * 86_400),
         /// Grouping of anomalies into incidents.
         correlation_engine: CorrelationEngine = CorrelationEngine::default(),
@@ -146,7 +151,8 @@ section! {
         context_compression: Compression = Compression::None,
         /// Length that passages are shortened to, in tokens.
         target_tokens: u32 = 800,
-        /// Directory of a cross-encoder that reranks the best passages (`config.json`, `tokenizer.json`, `model.safetensors`); empty for none.
+        /// Directory of a cross-encoder that reranks the best passages (`config.json`,
+        /// `tokenizer.json`, `model.safetensors`); empty for none.
         cross_encoder: String = String::new(),
     }
 }
@@ -176,9 +182,11 @@ pub enum Compression {
 section! {
     /// Validation of diagnoses.
     Validation {
-        /// A second model that answers independently of the first. If empty, only the structural checks run.
+        /// A second model that answers independently of the first. If empty, only the structural
+        /// checks run.
         second_opinion_model: String = String::new(),
-        /// Provider of the second model. By default, names that start with `claude` use Anthropic's API and all others an OpenAI-compatible one.
+        /// Provider of the second model. By default, names that start with `claude` use Anthropic's
+        /// API and all others an OpenAI-compatible one.
         second_opinion_provider: Option<ReasonerProvider> = None,
         /// Confidence below which picket abstains, 0..1.
         min_confidence_score: f64 = 0.85,
@@ -214,7 +222,8 @@ section! {
     RemediationRules {
         /// Must be true: each action takes effect at most once (I6).
         idempotency: bool = true,
-        /// The GitOps controller that delivers a change as a commit if direct writes are forbidden. Applies to namespaces with `route: fallback` in `gitops_file`.
+        /// The GitOps controller that delivers a change as a commit if direct writes are forbidden.
+        /// Applies to namespaces with `route: fallback` in `gitops_file`.
         gitops_fallback: GitOps = GitOps::None,
         /// How long the observer monitors a service after an action.
         post_action_monitor_window: Span = Span::from_s(600),
@@ -250,8 +259,8 @@ section! {
 section! {
     /// Promotion of agents to higher phases.
     PhasedRollout {
-        /// Upper limit on the phase of all agents: `observe`, `assist` or `autonomous`. Without it, agents act in the phase that they
-        /// have earned.
+        /// Upper limit on the phase of all agents: `observe`, `assist` or `autonomous`. Without it,
+        /// agents act in the phase that they have earned.
         #[serde(skip_serializing_if = "Option::is_none")]
         current_phase: Option<Phase> = None,
         /// Accuracy required for a promotion, 0..1.
@@ -264,9 +273,11 @@ section! {
 section! {
     /// Chat, paging and approvals.
     ChatOps {
-        /// File from which the dashboard reads the chat and paging channels, their users and the locations of their secrets (docs/chatops.md); empty for none.
+        /// File from which the dashboard reads the chat and paging channels, their users and the
+        /// locations of their secrets (docs/chatops.md); empty for none.
         channels_file: String = String::new(),
-        /// Slack incoming webhook for messages without buttons; empty for none. `${NAME}` expands to an environment variable.
+        /// Slack incoming webhook for messages without buttons; empty for none. `${NAME}` expands
+        /// to an environment variable.
         slack_webhook: String = String::new(),
         /// Severities that always need approval. Must include 1 and 2 (I7).
         approval_required_for_severity: Vec<u8> = vec![1, 2],
@@ -276,9 +287,11 @@ section! {
 }
 
 section! {
-    /// Where decisions and incidents are kept, and for how long (docs/store.md). The dashboard uses these keys.
+    /// Where decisions and incidents are kept, and for how long (docs/store.md). The dashboard uses
+    /// these keys.
     StoreSettings {
-        /// PostgreSQL URL, `postgresql://USER@HOST/DATABASE`. Defaults to the variable `DATABASE_URL`, or else to a SQLite file in `mesh.data_dir`.
+        /// PostgreSQL URL, `postgresql://USER@HOST/DATABASE`. Defaults to the variable
+        /// `DATABASE_URL`, or else to a SQLite file in `mesh.data_dir`.
         url: String = String::new(),
         /// File with the password for `url`.
         password_file: String = String::new(),
@@ -311,7 +324,8 @@ impl Config {
             cooldown_ms: i64::from(policies.cooldown_window_minutes) * 60_000,
             blast_radius: policies.blast_radius_limit,
             min_confidence: self.diagnostics.validation.min_confidence_score,
-            min_confidence_irreversible: (self.diagnostics.validation.min_confidence_score + 0.05).min(1.0),
+            min_confidence_irreversible: (self.diagnostics.validation.min_confidence_score + 0.05)
+                .min(1.0),
             evidence_ttl_ms: self.timing.evidence_ttl.ms(),
             facts_ttl_ms: self.timing.facts_ttl.ms(),
             warmup_ms: self.timing.warmup.ms(),
@@ -323,6 +337,10 @@ impl Config {
     #[must_use]
     pub fn gate_rule(&self) -> GateRule {
         let rollout = &self.orchestration.phased_rollout;
-        GateRule { accuracy_threshold: rollout.accuracy_threshold, violation_limit: rollout.violation_limit, ..GateRule::default() }
+        GateRule {
+            accuracy_threshold: rollout.accuracy_threshold,
+            violation_limit: rollout.violation_limit,
+            ..GateRule::default()
+        }
     }
 }

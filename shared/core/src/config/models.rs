@@ -19,7 +19,8 @@ pub struct Models {
     pub hour_cap_usd: f64,
     /// Spending cap per incident, in US dollars.
     pub incident_cap_usd: f64,
-    /// Prices by model name. A trailing `*` matches any suffix. A model without a configured or built-in price is assumed to be expensive.
+    /// Prices by model name. A trailing `*` matches any suffix. A model without a configured or
+    /// built-in price is assumed to be expensive.
     pub prices: BTreeMap<String, ModelPrice>,
     /// Connection to Anthropic's API.
     pub anthropic: ModelServer,
@@ -60,7 +61,8 @@ pub struct ModelPrice {
 pub struct ModelServer {
     /// Base URL including the version, `https://HOST/v1`; empty for the provider's public API.
     pub base_url: String,
-    /// Environment variable that contains the API key. Defaults to `ANTHROPIC_API_KEY` or `OPENAI_API_KEY` for the provider's public API, and to no key for other servers.
+    /// Environment variable that contains the API key. Defaults to `ANTHROPIC_API_KEY` or
+    /// `OPENAI_API_KEY` for the provider's public API, and to no key for other servers.
     pub api_key_env: String,
     /// File that contains the API key; empty for none. It takes precedence over the variable.
     pub api_key_file: String,
@@ -99,7 +101,11 @@ impl ModelServer {
 /// Returns the provider of a model by its name. All models of Anthropic are called Claude.
 #[must_use]
 pub fn provider_of(model: &str) -> ReasonerProvider {
-    if model.starts_with("claude") { ReasonerProvider::Anthropic } else { ReasonerProvider::Openai }
+    if model.starts_with("claude") {
+        ReasonerProvider::Anthropic
+    } else {
+        ReasonerProvider::Openai
+    }
 }
 
 /// Maximum duration of the diagnosis of one incident, including two calls.
@@ -116,12 +122,30 @@ impl Models {
             }
         };
         let money = |usd: f64| usd.is_finite() && (0.0..=CAP_MAX_USD).contains(&usd);
-        must((DEADLINE_MIN_MS..=DEADLINE_MAX_MS).contains(&self.deadline.ms()), "deadline", "must be between 1s and 30s");
-        must((256..=32_768).contains(&self.max_output_tokens), "max_output_tokens", "must be between 256 and 32768");
-        must(money(self.hour_cap_usd), "hour_cap_usd", "must be between 0 and 10000");
-        must(money(self.incident_cap_usd), "incident_cap_usd", "must be between 0 and 10000");
         must(
-            self.prices.values().all(|p| money(p.input_usd_per_million) && money(p.output_usd_per_million)),
+            (DEADLINE_MIN_MS..=DEADLINE_MAX_MS).contains(&self.deadline.ms()),
+            "deadline",
+            "must be between 1s and 30s",
+        );
+        must(
+            (256..=32_768).contains(&self.max_output_tokens),
+            "max_output_tokens",
+            "must be between 256 and 32768",
+        );
+        must(
+            money(self.hour_cap_usd),
+            "hour_cap_usd",
+            "must be between 0 and 10000",
+        );
+        must(
+            money(self.incident_cap_usd),
+            "incident_cap_usd",
+            "must be between 0 and 10000",
+        );
+        must(
+            self.prices
+                .values()
+                .all(|p| money(p.input_usd_per_million) && money(p.output_usd_per_million)),
             "prices",
             "must be between 0 and 10000 US dollars a million tokens",
         );
@@ -149,15 +173,36 @@ mod tests {
     #[test]
     fn a_deadline_and_caps_have_bounds() {
         assert_eq!(keys(&Models::default()), Vec::<String>::new());
-        let bad = Models { deadline: Span::from_s(31), hour_cap_usd: f64::NAN, incident_cap_usd: -1.0, ..Models::default() };
-        assert_eq!(keys(&bad), ["deadline", "hour_cap_usd", "incident_cap_usd"].map(|k| format!("diagnostics.models.{k}")));
-        let elsewhere = ModelServer { base_url: "ftp://models".into(), ..ModelServer::default() };
-        assert_eq!(keys(&Models { openai: elsewhere, ..Models::default() }), ["diagnostics.models.openai.base_url"]);
+        let bad = Models {
+            deadline: Span::from_s(31),
+            hour_cap_usd: f64::NAN,
+            incident_cap_usd: -1.0,
+            ..Models::default()
+        };
+        assert_eq!(
+            keys(&bad),
+            ["deadline", "hour_cap_usd", "incident_cap_usd"]
+                .map(|k| format!("diagnostics.models.{k}"))
+        );
+        let elsewhere = ModelServer {
+            base_url: "ftp://models".into(),
+            ..ModelServer::default()
+        };
+        assert_eq!(
+            keys(&Models {
+                openai: elsewhere,
+                ..Models::default()
+            }),
+            ["diagnostics.models.openai.base_url"]
+        );
     }
 
     #[test]
     fn infers_provider_from_model_name() {
-        assert_eq!(provider_of("claude-3-5-sonnet"), ReasonerProvider::Anthropic);
+        assert_eq!(
+            provider_of("claude-3-5-sonnet"),
+            ReasonerProvider::Anthropic
+        );
         assert_eq!(provider_of("gpt-4o"), ReasonerProvider::Openai);
         assert_eq!(provider_of("qwen3:8b"), ReasonerProvider::Openai);
     }
@@ -165,10 +210,22 @@ mod tests {
     #[test]
     fn custom_server_needs_no_key_by_default() {
         let (own, provider) = (ModelServer::default(), ReasonerProvider::Openai);
-        assert_eq!((own.address(provider), own.key_variable(provider)), (OPENAI, "OPENAI_API_KEY"));
-        assert_eq!(own.key_variable(ReasonerProvider::Anthropic), "ANTHROPIC_API_KEY");
-        let local = ModelServer { base_url: "http://127.0.0.1:8080/v1/".into(), ..ModelServer::default() };
-        assert_eq!((local.address(provider), local.key_variable(provider)), ("http://127.0.0.1:8080/v1", ""));
+        assert_eq!(
+            (own.address(provider), own.key_variable(provider)),
+            (OPENAI, "OPENAI_API_KEY")
+        );
+        assert_eq!(
+            own.key_variable(ReasonerProvider::Anthropic),
+            "ANTHROPIC_API_KEY"
+        );
+        let local = ModelServer {
+            base_url: "http://127.0.0.1:8080/v1/".into(),
+            ..ModelServer::default()
+        };
+        assert_eq!(
+            (local.address(provider), local.key_variable(provider)),
+            ("http://127.0.0.1:8080/v1", "")
+        );
         assert!(own.needs_key(provider) && !local.needs_key(provider));
     }
 }

@@ -4,14 +4,16 @@ use crate::pattern::matches;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Name patterns of workloads that the cluster depends on. `*` matches any text. Workloads with a critical priority class, and those that serve cluster DNS, a webhook or an APIService, are protected regardless of these lists.
+/// Name patterns of workloads that the cluster depends on. `*` matches any text. Workloads with a
+/// critical priority class, and those that serve cluster DNS, a webhook or an APIService, are
+/// protected regardless of these lists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Protected {
     /// System namespaces.
     pub namespaces: Vec<String>,
-    /// Ingress controllers, storage and network components: names of workloads, or values of their labels `app`, `k8s-app`,
-    /// `app.kubernetes.io/name` and `app.kubernetes.io/part-of`.
+    /// Ingress controllers, storage and network components: names of workloads, or values of their
+    /// labels `app`, `k8s-app`, `app.kubernetes.io/name` and `app.kubernetes.io/part-of`.
     pub components: Vec<String>,
 }
 
@@ -72,7 +74,10 @@ const COMPONENTS: [&str; 45] = [
 impl Default for Protected {
     fn default() -> Self {
         let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        Self { namespaces: owned(&NAMESPACES), components: owned(&COMPONENTS) }
+        Self {
+            namespaces: owned(&NAMESPACES),
+            components: owned(&COMPONENTS),
+        }
     }
 }
 
@@ -80,13 +85,17 @@ impl Protected {
     /// Returns true for a system namespace.
     #[must_use]
     pub fn is_system(&self, namespace: &str) -> bool {
-        self.namespaces.iter().any(|pattern| matches(pattern, namespace))
+        self.namespaces
+            .iter()
+            .any(|pattern| matches(pattern, namespace))
     }
 
     /// Returns true if one of a workload's names matches a protected component.
     #[must_use]
     pub fn is_component<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> bool {
-        names.into_iter().any(|name| self.components.iter().any(|pattern| matches(pattern, name)))
+        names
+            .into_iter()
+            .any(|name| self.components.iter().any(|pattern| matches(pattern, name)))
     }
 }
 
@@ -97,13 +106,30 @@ mod tests {
     #[test]
     fn protects_cluster_infrastructure_by_default() {
         let protected = Protected::default();
-        for namespace in ["kube-system", "kube-public", "openshift", "openshift-dns", "gke-managed-system"] {
+        for namespace in [
+            "kube-system",
+            "kube-public",
+            "openshift",
+            "openshift-dns",
+            "gke-managed-system",
+        ] {
             assert!(protected.is_system(namespace), "{namespace}");
         }
-        for name in ["ingress-nginx-controller", "ebs-csi-controller", "nfs-subdir-external-provisioner", "calico-kube-controllers"] {
+        for name in [
+            "ingress-nginx-controller",
+            "ebs-csi-controller",
+            "nfs-subdir-external-provisioner",
+            "calico-kube-controllers",
+        ] {
             assert!(protected.is_component([name]), "{name}");
         }
-        assert!(!protected.is_system("shop") && !protected.is_component(["cart", "forensics", "gateway"]));
-        assert!(protected.is_component(["edge", "traefik"]), "a matching label is enough");
+        assert!(
+            !protected.is_system("shop")
+                && !protected.is_component(["cart", "forensics", "gateway"])
+        );
+        assert!(
+            protected.is_component(["edge", "traefik"]),
+            "a matching label is enough"
+        );
     }
 }

@@ -11,7 +11,8 @@ const HEAD: &str = "# All keys of the configuration
 |---|---|---|
 ";
 
-/// The maximum length in bytes of a default value that is a list. For a longer list, the page shows only the number of entries.
+/// The maximum length in bytes of a default value that is a list. For a longer list, the page shows
+/// only the number of entries.
 const DEFAULT_MAX: usize = 60;
 
 /// Returns the page `docs/configuration-reference.md`.
@@ -30,24 +31,49 @@ pub fn reference() -> String {
 /// Resolves references. For an optional value, returns the schema of the value.
 fn resolve<'a>(schema: &'a Value, node: &'a Value) -> &'a Value {
     if let Some(name) = node["$ref"].as_str() {
-        return schema.pointer(name.trim_start_matches('#')).map_or(node, |found| resolve(schema, found));
+        return schema
+            .pointer(name.trim_start_matches('#'))
+            .map_or(node, |found| resolve(schema, found));
     }
-    let given = node["anyOf"].as_array().and_then(|any| any.iter().find(|one| one["type"] != "null"));
+    let given = node["anyOf"]
+        .as_array()
+        .and_then(|any| any.iter().find(|one| one["type"] != "null"));
     given.map_or(node, |given| resolve(schema, given))
 }
 
 fn add_keys(schema: &Value, section: &Value, defaults: &Value, path: &str, rows: &mut Vec<String>) {
     for (name, node) in section["properties"].as_object().into_iter().flatten() {
         let (found, key) = (resolve(schema, node), format!("{path}{name}"));
-        let of_items = [(resolve(schema, &found["items"]), "[]"), (resolve(schema, &found["additionalProperties"]), ".NAME"), (found, "")];
-        if let Some((inner, mark)) = of_items.into_iter().find(|(inner, _)| inner["properties"].is_object()) {
-            let defaults = if mark.is_empty() { &defaults[name] } else { &Value::Null };
+        let of_items = [
+            (resolve(schema, &found["items"]), "[]"),
+            (resolve(schema, &found["additionalProperties"]), ".NAME"),
+            (found, ""),
+        ];
+        if let Some((inner, mark)) = of_items
+            .into_iter()
+            .find(|(inner, _)| inner["properties"].is_object())
+        {
+            let defaults = if mark.is_empty() {
+                &defaults[name]
+            } else {
+                &Value::Null
+            };
             add_keys(schema, inner, defaults, &format!("{key}{mark}."), rows);
             continue;
         }
-        let meaning = node["description"].as_str().or_else(|| found["description"].as_str()).unwrap_or_default();
-        let meaning = meaning.split_whitespace().collect::<Vec<_>>().join(" ").replace('|', "\\|");
-        rows.push(format!("| `{key}` | {} | {meaning} |\n", default_text(&defaults[name])));
+        let meaning = node["description"]
+            .as_str()
+            .or_else(|| found["description"].as_str())
+            .unwrap_or_default();
+        let meaning = meaning
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ")
+            .replace('|', "\\|");
+        rows.push(format!(
+            "| `{key}` | {} | {meaning} |\n",
+            default_text(&defaults[name])
+        ));
     }
 }
 
@@ -73,8 +99,15 @@ mod tests {
     #[test]
     fn reference_page_is_up_to_date() {
         let page = include_str!("../../../../docs/configuration-reference.md");
-        assert!(page == reference(), "run `picket config reference > docs/configuration-reference.md`");
-        for key in ["store.url", "mesh.clusters[].name", "safety.policies.max_fleet_restart_ratio"] {
+        assert!(
+            page == reference(),
+            "run `picket config reference > docs/configuration-reference.md`"
+        );
+        for key in [
+            "store.url",
+            "mesh.clusters[].name",
+            "safety.policies.max_fleet_restart_ratio",
+        ] {
             assert!(page.contains(&format!("| `{key}` |")), "{key} is missing");
         }
     }

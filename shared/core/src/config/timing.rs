@@ -76,7 +76,9 @@ impl Timing {
     #[must_use]
     pub fn actuator_deadline_ms(&self) -> i64 {
         let rho = self.clock_drift;
-        let room = self.act_deadline.ms() as f64 * (1.0 - rho) - self.clock_jump.ms() as f64 - self.write_timeout.ms() as f64;
+        let room = self.act_deadline.ms() as f64 * (1.0 - rho)
+            - self.clock_jump.ms() as f64
+            - self.write_timeout.ms() as f64;
         (room / (1.0 + rho)).floor() as i64
     }
 
@@ -91,7 +93,11 @@ impl Timing {
         };
         let claim_timeout = self.message_delay.ms() * 2;
         let drift_ok = self.clock_drift.is_finite() && (0.0..0.2).contains(&self.clock_drift);
-        must(drift_ok, "clock_drift", format!("{} is not a ratio between 0 and 0.2", self.clock_drift));
+        must(
+            drift_ok,
+            "clock_drift",
+            format!("{} is not a ratio between 0 and 0.2", self.clock_drift),
+        );
         must(
             self.actuator_deadline_ms() >= self.write_timeout.ms(),
             "act_deadline",
@@ -106,32 +112,53 @@ impl Timing {
         must(
             lease_ttl_ms >= lease_min,
             "permit_ttl",
-            format!("the lease TTL of {lease_ttl_ms} ms is below permit_ttl + claim timeout + clock jump = {lease_min} ms"),
+            format!(
+                "the lease TTL of {lease_ttl_ms} ms is below permit_ttl + claim timeout + clock \
+                 jump = {lease_min} ms"
+            ),
         );
-        let claim_path = self.message_delay.ms() * 2 + self.write_timeout.ms() + outer_lock_ms + self.election.ms() + claim_timeout;
+        let claim_path = self.message_delay.ms() * 2
+            + self.write_timeout.ms()
+            + outer_lock_ms
+            + self.election.ms()
+            + claim_timeout;
         must(
             self.permit_ttl.ms() >= claim_path,
             "permit_ttl",
-            format!("{} is shorter than watch, audit, outer lock, election and claim together ({claim_path} ms)", self.permit_ttl),
+            format!(
+                "{} is shorter than watch, audit, outer lock, election and claim together \
+                 ({claim_path} ms)",
+                self.permit_ttl
+            ),
         );
-        let evidence_min = self.refresh_ttl.ms() + self.permit_ttl.ms() + claim_timeout + self.clock_jump.ms();
+        let evidence_min =
+            self.refresh_ttl.ms() + self.permit_ttl.ms() + claim_timeout + self.clock_jump.ms();
         must(
             self.evidence_ttl.ms() >= evidence_min,
             "evidence_ttl",
-            format!("{} is shorter than refresh + permit + claim ({evidence_min} ms)", self.evidence_ttl),
+            format!(
+                "{} is shorter than refresh + permit + claim ({evidence_min} ms)",
+                self.evidence_ttl
+            ),
         );
         let facts_min = 2 * self.facts_period.ms() + self.message_delay.ms() + self.election.ms();
         must(
             self.facts_ttl.ms() >= facts_min,
             "facts_ttl",
-            format!("{} is shorter than two facts periods, delivery and an election ({facts_min} ms)", self.facts_ttl),
+            format!(
+                "{} is shorter than two facts periods, delivery and an election ({facts_min} ms)",
+                self.facts_ttl
+            ),
         );
         // One backup may fail, and the action may have been claimed just before the previous one.
         let journal_min = 2 * self.backup_period.ms() + self.act_deadline.ms();
         must(
             self.journal_age.ms() >= journal_min,
             "journal_age",
-            format!("{} is shorter than two backup periods plus act_deadline ({journal_min} ms)", self.journal_age),
+            format!(
+                "{} is shorter than two backup periods plus act_deadline ({journal_min} ms)",
+                self.journal_age
+            ),
         );
     }
 
@@ -160,7 +187,10 @@ impl Timing {
         if short.is_empty() {
             Ok(())
         } else {
-            Err(format!("--speed {speed} is too fast: {}; at least 3 real seconds are needed", short.join(", ")))
+            Err(format!(
+                "--speed {speed} is too fast: {}; at least 3 real seconds are needed",
+                short.join(", ")
+            ))
         }
     }
 }

@@ -14,7 +14,10 @@ pub struct Problem {
 
 impl Problem {
     pub(super) fn new(key: &str, why: impl Into<String>) -> Self {
-        Self { key: key.to_owned(), why: why.into() }
+        Self {
+            key: key.to_owned(),
+            why: why.into(),
+        }
     }
 }
 
@@ -39,10 +42,19 @@ impl Config {
                 found.push(Problem::new(key, why));
             }
         };
-        let ratio = |value: f64, low: f64, high: f64| value.is_finite() && value >= low && value <= high;
+        let ratio =
+            |value: f64, low: f64, high: f64| value.is_finite() && value >= low && value <= high;
         let detection = &self.detection;
-        must(detection.baseline_window.ms() >= 60_000, "detection.baseline_window", "shorter than 1m: no baseline can be learned");
-        must(ratio(detection.anomaly_threshold_sigma, 1.0, 20.0), "detection.anomaly_threshold_sigma", "must be between 1 and 20");
+        must(
+            detection.baseline_window.ms() >= 60_000,
+            "detection.baseline_window",
+            "shorter than 1m: no baseline can be learned",
+        );
+        must(
+            ratio(detection.anomaly_threshold_sigma, 1.0, 20.0),
+            "detection.anomaly_threshold_sigma",
+            "must be between 1 and 20",
+        );
         must(
             ratio(detection.isolation_forest_contamination, 0.0001, 0.5),
             "detection.isolation_forest_contamination",
@@ -63,14 +75,19 @@ impl Config {
             "detection.correlation_engine.deduplication_window",
             "must be between 1s and 1h",
         );
-        must((1..=50).contains(&self.diagnostics.rag.top_k_retrieval), "diagnostics.rag.top_k_retrieval", "must be between 1 and 50");
+        must(
+            (1..=50).contains(&self.diagnostics.rag.top_k_retrieval),
+            "diagnostics.rag.top_k_retrieval",
+            "must be between 1 and 50",
+        );
         must(
             ratio(self.diagnostics.validation.min_confidence_score, 0.5, 1.0),
             "diagnostics.validation.min_confidence_score",
             "must be between 0.5 and 1: below 0.5 a diagnosis is more likely wrong than right",
         );
         must(
-            self.diagnostics.llm_provider == ReasonerProvider::Evidence || !self.diagnostics.model.is_empty(),
+            self.diagnostics.llm_provider == ReasonerProvider::Evidence
+                || !self.diagnostics.model.is_empty(),
             "diagnostics.model",
             "must name a model of the provider set in diagnostics.llm_provider",
         );
@@ -108,10 +125,15 @@ impl Config {
             "shorter than 10s: too short to grade an action (I10)",
         );
         let protected = &self.safety.protected;
-        for (key, patterns) in
-            [("safety.protected.namespaces", &protected.namespaces), ("safety.protected.components", &protected.components)]
-        {
-            must(patterns.iter().all(|pattern| !pattern.trim().is_empty()), key, "must not contain an empty pattern");
+        for (key, patterns) in [
+            ("safety.protected.namespaces", &protected.namespaces),
+            ("safety.protected.components", &protected.components),
+        ] {
+            must(
+                patterns.iter().all(|pattern| !pattern.trim().is_empty()),
+                key,
+                "must not contain an empty pattern",
+            );
         }
         let rollout = &self.orchestration.phased_rollout;
         must(
@@ -130,28 +152,71 @@ impl Config {
             "orchestration.chatops.approval_required_for_severity",
             "must include 1 and 2: these severities always need approval (I7)",
         );
-        must(approval.iter().all(|s| (1..=4).contains(s)), "orchestration.chatops.approval_required_for_severity", "severities are 1 to 4");
+        must(
+            approval.iter().all(|s| (1..=4).contains(s)),
+            "orchestration.chatops.approval_required_for_severity",
+            "severities are 1 to 4",
+        );
         let two_persons = &self.orchestration.chatops.two_persons_for_severity;
-        must(two_persons.iter().all(|s| (1..=4).contains(s)), "orchestration.chatops.two_persons_for_severity", "severities are 1 to 4");
-        must((1024..=256 << 20).contains(&self.gateway.body_max_bytes), "gateway.body_max_bytes", "must be between 1 KiB and 256 MiB");
-        must((1..=1_000_000).contains(&self.gateway.buffer_batches_max), "gateway.buffer_batches_max", "must be between 1 and 1000000");
+        must(
+            two_persons.iter().all(|s| (1..=4).contains(s)),
+            "orchestration.chatops.two_persons_for_severity",
+            "severities are 1 to 4",
+        );
+        must(
+            (1024..=256 << 20).contains(&self.gateway.body_max_bytes),
+            "gateway.body_max_bytes",
+            "must be between 1 KiB and 256 MiB",
+        );
+        must(
+            (1..=1_000_000).contains(&self.gateway.buffer_batches_max),
+            "gateway.buffer_batches_max",
+            "must be between 1 and 1000000",
+        );
         let store = &self.store;
         must(
-            store.url.is_empty() || ["postgresql://", "postgres://"].iter().any(|scheme| store.url.starts_with(scheme)),
+            store.url.is_empty()
+                || ["postgresql://", "postgres://"]
+                    .iter()
+                    .any(|scheme| store.url.starts_with(scheme)),
             "store.url",
             "must begin with postgresql://; leave it out for a SQLite file",
         );
-        for (key, keep) in [("store.keep_decisions", store.keep_decisions), ("store.keep_incidents", store.keep_incidents)] {
-            must((86_400_000..=3_650 * 86_400_000).contains(&keep.ms()), key, "must be between 1d and 3650d");
+        for (key, keep) in [
+            ("store.keep_decisions", store.keep_decisions),
+            ("store.keep_incidents", store.keep_incidents),
+        ] {
+            must(
+                (86_400_000..=3_650 * 86_400_000).contains(&keep.ms()),
+                key,
+                "must be between 1d and 3650d",
+            );
         }
-        let names: std::collections::BTreeSet<_> = self.mesh.clusters.iter().map(|c| c.name.as_str()).collect();
-        must(names.len() == self.mesh.clusters.len() && !names.contains(""), "mesh.clusters", "every cluster needs a unique name");
-        must(matches!(self.mesh.coordinators.len(), 1 | 3 | 5), "mesh.coordinators", "must be 3 or 5 nodes (1 for testing)");
-        must((1000..=300_000).contains(&self.mesh.look_interval.ms()), "mesh.look_interval", "must be between 1s and 5m");
+        let names: std::collections::BTreeSet<_> =
+            self.mesh.clusters.iter().map(|c| c.name.as_str()).collect();
+        must(
+            names.len() == self.mesh.clusters.len() && !names.contains(""),
+            "mesh.clusters",
+            "every cluster needs a unique name",
+        );
+        must(
+            matches!(self.mesh.coordinators.len(), 1 | 3 | 5),
+            "mesh.coordinators",
+            "must be 3 or 5 nodes (1 for testing)",
+        );
+        must(
+            (1000..=300_000).contains(&self.mesh.look_interval.ms()),
+            "mesh.look_interval",
+            "must be between 1s and 5m",
+        );
         let locks = &self.orchestration.distributed_locks;
         locks.check(&mut found);
         self.diagnostics.models.check(&mut found);
-        self.timing.check(i64::from(locks.ttl_seconds) * 1000, locks.outer_call_ms(), &mut found);
+        self.timing.check(
+            i64::from(locks.ttl_seconds) * 1000,
+            locks.outer_call_ms(),
+            &mut found,
+        );
         found
     }
 }
@@ -188,16 +253,31 @@ mod tests {
 
     #[test]
     fn idle_window_is_between_one_day_and_one_year() {
-        for (days, refused) in [(0, true), (1, false), (14, false), (365, false), (366, true)] {
+        for (days, refused) in [
+            (0, true),
+            (1, false),
+            (14, false),
+            (365, false),
+            (366, true),
+        ] {
             let mut config = Config::default();
             config.detection.idle_window = Span::from_s(days * 86_400);
-            assert_eq!(keys(&config) == ["detection.idle_window"], refused, "{days} days");
+            assert_eq!(
+                keys(&config) == ["detection.idle_window"],
+                refused,
+                "{days} days"
+            );
         }
     }
 
     #[test]
     fn the_store_is_postgresql_or_a_file() {
-        for (url, refused) in [("", false), ("postgresql://picket@db/picket", false), ("postgres://db/p", false), ("mysql://db/p", true)] {
+        for (url, refused) in [
+            ("", false),
+            ("postgresql://picket@db/picket", false),
+            ("postgres://db/p", false),
+            ("mysql://db/p", true),
+        ] {
             let mut config = Config::default();
             config.store.url = url.into();
             assert_eq!(keys(&config) == ["store.url"], refused, "{url}");
@@ -216,7 +296,10 @@ mod tests {
         config.diagnostics.validation.second_opinion_model = "gpt-4o".into();
         assert!(keys(&config).is_empty());
         config.diagnostics.validation.second_opinion_provider = Some(ReasonerProvider::Evidence);
-        assert_eq!(keys(&config), ["diagnostics.validation.second_opinion_provider"]);
+        assert_eq!(
+            keys(&config),
+            ["diagnostics.validation.second_opinion_provider"]
+        );
     }
 
     #[test]
@@ -229,11 +312,23 @@ mod tests {
         assert_eq!(keys(&config), ["timing.permit_ttl"]);
         config = Config::default();
         config.timing.backup_period = Span::from_s(4 * 24 * 3600);
-        assert_eq!(keys(&config), ["timing.journal_age"], "the journal must outlast one failed backup");
+        assert_eq!(
+            keys(&config),
+            ["timing.journal_age"],
+            "the journal must outlast one failed backup"
+        );
         config = Config::default();
         config.timing.permit_ttl = Span::from_s(10);
-        assert_eq!(keys(&config), Vec::<String>::new(), "enough without an outer lock");
+        assert_eq!(
+            keys(&config),
+            Vec::<String>::new(),
+            "enough without an outer lock"
+        );
         config.orchestration.distributed_locks.provider = LockProvider::Etcd;
-        assert_eq!(keys(&config), ["timing.permit_ttl"], "acquiring an outer lock uses part of the permit's TTL");
+        assert_eq!(
+            keys(&config),
+            ["timing.permit_ttl"],
+            "acquiring an outer lock uses part of the permit's TTL"
+        );
     }
 }

@@ -8,7 +8,8 @@ const GAP_MS_MIN: i64 = 30_000;
 const MISSED_MAX: i64 = 3;
 /// Minimum timeout, long enough for a restart of the sender.
 const SILENCE_MS_MIN: i64 = 5 * 60_000;
-/// Timeout while the interval is unknown. Alertmanager is often configured to repeat alerts every twelve hours.
+/// Timeout while the interval is unknown. Alertmanager is often configured to repeat alerts every
+/// twelve hours.
 const SILENCE_MS_FIRST: i64 = 26 * 3_600_000;
 /// A heartbeat that is missing for this long is assumed to have been removed on purpose.
 const EXPIRY_MS: i64 = 48 * 3_600_000;
@@ -24,14 +25,21 @@ pub(super) struct Heartbeat {
 
 impl Heartbeat {
     pub(super) const fn new(at: Timestamp) -> Self {
-        Self { last: at, gap_ms: None, ended: None }
+        Self {
+            last: at,
+            gap_ms: None,
+            ended: None,
+        }
     }
 
     pub(super) fn beat(&mut self, at: Timestamp) {
         let gap_ms = at.since_ms(self.last);
         if gap_ms >= GAP_MS_MIN {
             // Limit the change, so that one outage does not become the usual interval.
-            self.gap_ms = Some(self.gap_ms.map_or(gap_ms, |usual| gap_ms.clamp(usual / 2, usual * 2)));
+            self.gap_ms = Some(
+                self.gap_ms
+                    .map_or(gap_ms, |usual| gap_ms.clamp(usual / 2, usual * 2)),
+            );
         }
         (self.last, self.ended) = (self.last.max(at), None);
     }
@@ -41,8 +49,11 @@ impl Heartbeat {
     }
 
     pub(super) fn missing_since(&self, now: Timestamp) -> Option<Timestamp> {
-        let timeout_ms = self.gap_ms.map_or(SILENCE_MS_FIRST, |gap| (MISSED_MAX * gap).max(SILENCE_MS_MIN));
-        self.ended.or_else(|| (now.since_ms(self.last) > timeout_ms).then_some(self.last))
+        let timeout_ms = self.gap_ms.map_or(SILENCE_MS_FIRST, |gap| {
+            (MISSED_MAX * gap).max(SILENCE_MS_MIN)
+        });
+        self.ended
+            .or_else(|| (now.since_ms(self.last) > timeout_ms).then_some(self.last))
     }
 
     pub(super) const fn last(&self) -> Timestamp {
@@ -62,16 +73,26 @@ mod tests {
     fn silence_is_measured_by_the_usual_interval() {
         let minutes = |m: i64| Timestamp(m * 60_000);
         let mut heartbeat = Heartbeat::new(minutes(0));
-        assert_eq!(heartbeat.missing_since(minutes(600)), None, "it may come twice a day");
+        assert_eq!(
+            heartbeat.missing_since(minutes(600)),
+            None,
+            "it may come twice a day"
+        );
         for m in [5, 10, 15] {
             heartbeat.beat(minutes(m));
             heartbeat.beat(minutes(m).plus_ms(2_000));
         }
         assert_eq!(heartbeat.missing_since(minutes(29)), None);
-        assert_eq!(heartbeat.missing_since(minutes(31)), Some(minutes(15).plus_ms(2_000)));
+        assert_eq!(
+            heartbeat.missing_since(minutes(31)),
+            Some(minutes(15).plus_ms(2_000))
+        );
         heartbeat.beat(minutes(600));
         assert_eq!(heartbeat.missing_since(minutes(601)), None, "it is back");
-        assert!(heartbeat.missing_since(minutes(640)).is_some(), "ten hours of silence are not usual now");
+        assert!(
+            heartbeat.missing_since(minutes(640)).is_some(),
+            "ten hours of silence are not usual now"
+        );
         heartbeat.beat(minutes(641));
         heartbeat.end(minutes(642));
         assert_eq!(heartbeat.missing_since(minutes(642)), Some(minutes(642)));

@@ -4,7 +4,14 @@ use picket_core::anomaly::Symptom;
 
 /// Rule names without the prefix `Kube` or `Kubernetes`, which only some collections use.
 const KNOWN: [(Symptom, &[&str]); 9] = [
-    (Symptom::CrashLoop, &["PodCrashLooping", "PodCrashLoopBackOff", "ContainerCrashLooping"]),
+    (
+        Symptom::CrashLoop,
+        &[
+            "PodCrashLooping",
+            "PodCrashLoopBackOff",
+            "ContainerCrashLooping",
+        ],
+    ),
     (
         Symptom::ReplicasUnavailable,
         &[
@@ -25,9 +32,32 @@ const KNOWN: [(Symptom, &[&str]); 9] = [
             "InstanceDown",
         ],
     ),
-    (Symptom::OomKilled, &["PodOOMKilled", "ContainerOOMKilled", "ContainerOomKiller", "OOMKilled"]),
-    (Symptom::CpuHigh, &["CPUThrottlingHigh", "ContainerHighCpuUtilization", "NodeCPUHighUsage", "HostHighCpuLoad"]),
-    (Symptom::MemoryHigh, &["ContainerHighMemoryUsage", "NodeMemoryHighUtilization", "HostOutOfMemory"]),
+    (
+        Symptom::OomKilled,
+        &[
+            "PodOOMKilled",
+            "ContainerOOMKilled",
+            "ContainerOomKiller",
+            "OOMKilled",
+        ],
+    ),
+    (
+        Symptom::CpuHigh,
+        &[
+            "CPUThrottlingHigh",
+            "ContainerHighCpuUtilization",
+            "NodeCPUHighUsage",
+            "HostHighCpuLoad",
+        ],
+    ),
+    (
+        Symptom::MemoryHigh,
+        &[
+            "ContainerHighMemoryUsage",
+            "NodeMemoryHighUtilization",
+            "HostOutOfMemory",
+        ],
+    ),
     (
         Symptom::DiskFilling,
         &[
@@ -43,12 +73,29 @@ const KNOWN: [(Symptom, &[&str]); 9] = [
             "HostOutOfInodes",
         ],
     ),
-    (Symptom::FailedScheduling, &["PodUnschedulable", "PodNotScheduled"]),
+    (
+        Symptom::FailedScheduling,
+        &["PodUnschedulable", "PodNotScheduled"],
+    ),
     (
         Symptom::CertificateExpiring,
-        &["CertManagerCertExpirySoon", "CertificateExpiringSoon", "ClientCertificateExpiration", "BlackboxSslCertificateWillExpireSoon"],
+        &[
+            "CertManagerCertExpirySoon",
+            "CertificateExpiringSoon",
+            "ClientCertificateExpiration",
+            "BlackboxSslCertificateWillExpireSoon",
+        ],
     ),
-    (Symptom::NodeUnavailable, &["NodeNotReady", "NodeUnreachable", "NodeReadinessFlapping", "NodeDown", "KubeletDown"]),
+    (
+        Symptom::NodeUnavailable,
+        &[
+            "NodeNotReady",
+            "NodeUnreachable",
+            "NodeReadinessFlapping",
+            "NodeDown",
+            "KubeletDown",
+        ],
+    ),
 ];
 
 /// Rules that always fire, so that their absence reveals a broken alerting pipeline.
@@ -56,9 +103,16 @@ const HEARTBEATS: [&str; 4] = ["Watchdog", "DeadMansSwitch", "Heartbeat", "Alway
 
 /// Returns the symptom of a rule, or [`Symptom::AlertFiring`] if the rule is unknown.
 pub(super) fn symptom_of(name: &str, is_about_node: bool) -> Symptom {
-    let bare = name.strip_prefix("Kubernetes").or_else(|| name.strip_prefix("Kube")).unwrap_or(name);
-    let is_named = |known: &&str| known.eq_ignore_ascii_case(name) || known.eq_ignore_ascii_case(bare);
-    let found = KNOWN.iter().find(|(_, names)| names.iter().any(is_named)).map_or(Symptom::AlertFiring, |(symptom, _)| *symptom);
+    let bare = name
+        .strip_prefix("Kubernetes")
+        .or_else(|| name.strip_prefix("Kube"))
+        .unwrap_or(name);
+    let is_named =
+        |known: &&str| known.eq_ignore_ascii_case(name) || known.eq_ignore_ascii_case(bare);
+    let found = KNOWN
+        .iter()
+        .find(|(_, names)| names.iter().any(is_named))
+        .map_or(Symptom::AlertFiring, |(symptom, _)| *symptom);
     match found {
         // The node's exporter does not answer.
         Symptom::ReplicasUnavailable if is_about_node => Symptom::NodeUnavailable,
@@ -68,14 +122,23 @@ pub(super) fn symptom_of(name: &str, is_about_node: bool) -> Symptom {
 }
 
 pub(super) fn is_heartbeat(name: &str) -> bool {
-    HEARTBEATS.iter().any(|known| known.eq_ignore_ascii_case(name)) || name.to_ascii_lowercase().contains("deadman")
+    HEARTBEATS
+        .iter()
+        .any(|known| known.eq_ignore_ascii_case(name))
+        || name.to_ascii_lowercase().contains("deadman")
 }
 
 /// Returns the labels that may name the affected volume or certificate.
 pub(super) const fn object_labels(symptom: Symptom) -> &'static [&'static str] {
     match symptom {
         Symptom::DiskFilling => &["persistentvolumeclaim", "mountpoint", "device"],
-        Symptom::CertificateExpiring => &["secret", "secret_name", "k8s_secret_name", "name", "instance"],
+        Symptom::CertificateExpiring => &[
+            "secret",
+            "secret_name",
+            "k8s_secret_name",
+            "name",
+            "instance",
+        ],
         _ => &[],
     }
 }
@@ -89,7 +152,11 @@ mod tests {
         for (name, is_about_node, symptom) in [
             ("KubePodCrashLooping", false, Symptom::CrashLoop),
             ("KubernetesPodCrashLooping", false, Symptom::CrashLoop),
-            ("KubeStatefulsetReplicasMismatch", false, Symptom::ReplicasUnavailable),
+            (
+                "KubeStatefulsetReplicasMismatch",
+                false,
+                Symptom::ReplicasUnavailable,
+            ),
             ("CPUThrottlingHigh", false, Symptom::CpuHigh),
             ("KubePersistentVolumeFillingUp", false, Symptom::DiskFilling),
             ("NodeNotReady", true, Symptom::NodeUnavailable),
@@ -101,6 +168,10 @@ mod tests {
         ] {
             assert_eq!(symptom_of(name, is_about_node), symptom, "{name}");
         }
-        assert!(is_heartbeat("Watchdog") && is_heartbeat("PrometheusAlertmanagerE2eDeadManSwitch") && !is_heartbeat("WatchdogDown"));
+        assert!(
+            is_heartbeat("Watchdog")
+                && is_heartbeat("PrometheusAlertmanagerE2eDeadManSwitch")
+                && !is_heartbeat("WatchdogDown")
+        );
     }
 }

@@ -10,7 +10,9 @@ use crate::service::ServiceState;
 use heartbeat::Heartbeat;
 use meaning::{is_heartbeat, object_labels, symptom_of};
 use nodes::FailedNode;
-use picket_core::alert::{ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS};
+use picket_core::alert::{
+    ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS,
+};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::{LogRecord, Resource, Signal};
@@ -19,9 +21,11 @@ use std::collections::BTreeMap;
 
 /// Maximum number of firing alerts, of resolved alerts and of heartbeats, each.
 const ALERTS_MAX: usize = 10_000;
-/// Alertmanager repeats a firing alert every few hours. An alert that is not repeated for this long counts as resolved.
+/// Alertmanager repeats a firing alert every few hours. An alert that is not repeated for this long
+/// counts as resolved.
 const EXPIRY_MS: i64 = 26 * 3_600_000;
-/// A recovered node remains the cause of its workloads' alerts for this long, because they resolve at different times.
+/// A recovered node remains the cause of its workloads' alerts for this long, because they resolve
+/// at different times.
 const NODE_LINGERS_MS: i64 = 15 * 60_000;
 /// Maximum length of an annotation or rule expression, in characters.
 const TEXT_MAX: usize = 400;
@@ -51,7 +55,10 @@ struct FiringAlert {
 impl FiringAlert {
     /// Returns false for risks that a failed node does not explain.
     const fn can_result_from_node_failure(&self) -> bool {
-        !matches!(self.symptom, Symptom::DiskFilling | Symptom::CertificateExpiring)
+        !matches!(
+            self.symptom,
+            Symptom::DiskFilling | Symptom::CertificateExpiring
+        )
     }
 }
 
@@ -68,9 +75,19 @@ pub(crate) struct Alerts {
 
 impl Alerts {
     /// Processes an alert. Returns false if the signal is not an alert.
-    pub fn observe(&mut self, signal: &Signal, workload_of: impl FnOnce(&Resource) -> ServiceId) -> bool {
-        let Signal::Log(log) = signal else { return false };
-        let (Some(status), Some(fingerprint)) = (log.attributes.get(STATUS), log.attributes.get(FINGERPRINT)) else { return false };
+    pub fn observe(
+        &mut self,
+        signal: &Signal,
+        workload_of: impl FnOnce(&Resource) -> ServiceId,
+    ) -> bool {
+        let Signal::Log(log) = signal else {
+            return false;
+        };
+        let (Some(status), Some(fingerprint)) =
+            (log.attributes.get(STATUS), log.attributes.get(FINGERPRINT))
+        else {
+            return false;
+        };
         let key = (log.resource.service.cluster.clone(), fingerprint.clone());
         let name = label(log, "alertname").unwrap_or_default();
         let is_over = status == RESOLVED;
@@ -86,7 +103,11 @@ impl Alerts {
 
     fn observe_heartbeat(&mut self, key: (ClusterName, String), is_over: bool, at: Timestamp) {
         if let Some(heartbeat) = self.heartbeats.get_mut(&key) {
-            if is_over { heartbeat.end(at) } else { heartbeat.beat(at) }
+            if is_over {
+                heartbeat.end(at)
+            } else {
+                heartbeat.beat(at)
+            }
         } else if self.heartbeats.len() >= ALERTS_MAX {
             self.left_out += 1;
         } else if !is_over {
@@ -98,7 +119,9 @@ impl Alerts {
         match self.firing.get_mut(&key) {
             // The alert has fired again since.
             Some(alert) if alert.since > until => return,
-            Some(alert) if alert.symptom == Symptom::NodeUnavailable => alert.ended = Some(alert.ended.unwrap_or(at)),
+            Some(alert) if alert.symptom == Symptom::NodeUnavailable => {
+                alert.ended = Some(alert.ended.unwrap_or(at))
+            }
             _ => {
                 self.firing.remove(&key);
             }
@@ -128,7 +151,10 @@ impl Alerts {
         }
         let resource = &log.resource;
         let symptom = symptom_of(name, resource.service.kind() == Some("Node"));
-        let object = object_labels(symptom).iter().find_map(|name| label(log, name)).unwrap_or(name);
+        let object = object_labels(symptom)
+            .iter()
+            .find_map(|name| label(log, name))
+            .unwrap_or(name);
         let alert = FiringAlert {
             service,
             pod: resource.pod.clone(),
@@ -146,7 +172,11 @@ impl Alerts {
     }
 
     /// Returns the firing alerts as anomalies, one per workload, symptom and object.
-    pub fn anomalies(&mut self, now: Timestamp, services: &BTreeMap<ServiceId, ServiceState>) -> Vec<Anomaly> {
+    pub fn anomalies(
+        &mut self,
+        now: Timestamp,
+        services: &BTreeMap<ServiceId, ServiceState>,
+    ) -> Vec<Anomaly> {
         self.forget(now);
         for alert in self.firing.values_mut() {
             if let Some(owner) = owner_of_claim(&alert.service, services) {
@@ -159,44 +189,80 @@ impl Alerts {
         let mut grouped: BTreeMap<(ServiceId, Symptom, Option<String>), Anomaly> = BTreeMap::new();
         for alert in self.firing.values() {
             let key = (alert.service.clone(), alert.symptom, alert.object.clone());
-            grouped.entry(key).and_modify(|known| join(known, alert, now)).or_insert_with(|| anomaly(alert, now));
+            grouped
+                .entry(key)
+                .and_modify(|known| join(known, alert, now))
+                .or_insert_with(|| anomaly(alert, now));
         }
         grouped
             .into_values()
-            .chain(self.heartbeats.iter().filter_map(|((cluster, name), heartbeat)| missing_heartbeat(cluster, name, heartbeat, now)))
+            .chain(
+                self.heartbeats
+                    .iter()
+                    .filter_map(|((cluster, name), heartbeat)| {
+                        missing_heartbeat(cluster, name, heartbeat, now)
+                    }),
+            )
             .collect()
     }
 
     fn forget(&mut self, now: Timestamp) {
         let causes = nodes::with_workloads_down(self.firing.values());
         self.firing.retain(|_, alert| {
-            let lingers = |ended: Timestamp| now.since_ms(ended) <= NODE_LINGERS_MS && causes.contains(&alert.service);
+            let lingers = |ended: Timestamp| {
+                now.since_ms(ended) <= NODE_LINGERS_MS && causes.contains(&alert.service)
+            };
             now.since_ms(alert.last_seen) <= EXPIRY_MS && alert.ended.is_none_or(lingers)
         });
-        let nodes: Vec<ServiceId> = self.firing.values().filter_map(FailedNode::of).map(|node| node.id).collect();
-        for alert in self.firing.values_mut().filter(|alert| alert.taken_down_by.as_ref().is_some_and(|node| !nodes.contains(node))) {
+        let nodes: Vec<ServiceId> = self
+            .firing
+            .values()
+            .filter_map(FailedNode::of)
+            .map(|node| node.id)
+            .collect();
+        for alert in self.firing.values_mut().filter(|alert| {
+            alert
+                .taken_down_by
+                .as_ref()
+                .is_some_and(|node| !nodes.contains(node))
+        }) {
             alert.taken_down_by = None;
         }
-        self.ended.retain(|_, until| now.since_ms(*until) <= EXPIRY_MS);
-        self.heartbeats.retain(|_, heartbeat| !heartbeat.is_forgotten(now));
+        self.ended
+            .retain(|_, until| now.since_ms(*until) <= EXPIRY_MS);
+        self.heartbeats
+            .retain(|_, heartbeat| !heartbeat.is_forgotten(now));
     }
 }
 
-/// Returns true for alerts with severity `none`, which only control Alertmanager, and for Grafana's contact point test.
+/// Returns true for alerts with severity `none`, which only control Alertmanager, and for Grafana's
+/// contact point test.
 fn is_ignored(log: &LogRecord, name: &str) -> bool {
-    let is_without_severity = label(log, "severity").is_some_and(|severity| severity.eq_ignore_ascii_case("none"));
+    let is_without_severity =
+        label(log, "severity").is_some_and(|severity| severity.eq_ignore_ascii_case("none"));
     is_without_severity || (name == "TestAlert" && label(log, "instance") == Some("Grafana"))
 }
 
-/// Finds the workload that uses a volume claim from telemetry, because alerts on claims do not name it.
-fn owner_of_claim(claim: &ServiceId, services: &BTreeMap<ServiceId, ServiceState>) -> Option<ServiceId> {
+/// Finds the workload that uses a volume claim from telemetry, because alerts on claims do not name
+/// it.
+fn owner_of_claim(
+    claim: &ServiceId,
+    services: &BTreeMap<ServiceId, ServiceState>,
+) -> Option<ServiceId> {
     let name = claim.name.strip_prefix("PersistentVolumeClaim/")?;
-    let near = services.iter().filter(|(id, _)| id.cluster == claim.cluster && id.namespace == claim.namespace);
-    near.into_iter().find(|(_, state)| state.has_volume(name)).map(|(id, _)| id.clone())
+    let near = services
+        .iter()
+        .filter(|(id, _)| id.cluster == claim.cluster && id.namespace == claim.namespace);
+    near.into_iter()
+        .find(|(_, state)| state.has_volume(name))
+        .map(|(id, _)| id.clone())
 }
 
 fn anomaly(alert: &FiringAlert, now: Timestamp) -> Anomaly {
-    let falls = matches!(alert.symptom, Symptom::ReplicasUnavailable | Symptom::NodeUnavailable | Symptom::DiskFilling);
+    let falls = matches!(
+        alert.symptom,
+        Symptom::ReplicasUnavailable | Symptom::NodeUnavailable | Symptom::DiskFilling
+    );
     Anomaly {
         service: alert.service.clone(),
         pod: alert.pod.clone(),
@@ -204,7 +270,11 @@ fn anomaly(alert: &FiringAlert, now: Timestamp) -> Anomaly {
         detector: DetectorKind::Alert,
         series: alert.text.clone(),
         score: alert.level.score(),
-        direction: if falls { Direction::Down } else { Direction::Up },
+        direction: if falls {
+            Direction::Down
+        } else {
+            Direction::Up
+        },
         value: 1.0,
         expected: 0.0,
         onset: alert.since.min(now),
@@ -228,14 +298,21 @@ fn join(known: &mut Anomaly, alert: &FiringAlert, now: Timestamp) {
     known.peer = known.peer.take().or_else(|| alert.taken_down_by.clone());
 }
 
-fn missing_heartbeat(cluster: &ClusterName, name: &str, heartbeat: &Heartbeat, now: Timestamp) -> Option<Anomaly> {
+fn missing_heartbeat(
+    cluster: &ClusterName,
+    name: &str,
+    heartbeat: &Heartbeat,
+    now: Timestamp,
+) -> Option<Anomaly> {
     let since = heartbeat.missing_since(now)?;
     Some(Anomaly {
         service: ServiceId::of_workload(cluster.clone(), "", "Alert", name),
         pod: None,
         symptom: Symptom::AlertsSilent,
         detector: DetectorKind::Alert,
-        series: format!("{name}: it came before, and its absence means that other alerts may not arrive either"),
+        series: format!(
+            "{name}: it came before, and its absence means that other alerts may not arrive either"
+        ),
         score: Level::Warning.score(),
         direction: Direction::Down,
         value: 0.0,
@@ -249,19 +326,35 @@ fn missing_heartbeat(cluster: &ClusterName, name: &str, heartbeat: &Heartbeat, n
 
 /// Joins the alert's name, annotations, rule expression and runbook link.
 fn text(log: &LogRecord, name: &str) -> String {
-    let annotation =
-        |name: &str| log.attributes.get(&format!("{ANNOTATION}{name}")).map(|text| truncate(text, TEXT_MAX)).filter(|t| !t.is_empty());
+    let annotation = |name: &str| {
+        log.attributes
+            .get(&format!("{ANNOTATION}{name}"))
+            .map(|text| truncate(text, TEXT_MAX))
+            .filter(|t| !t.is_empty())
+    };
     let mut parts: Vec<String> = Vec::new();
-    for part in ["summary", "description", "message"].into_iter().filter_map(annotation) {
+    for part in ["summary", "description", "message"]
+        .into_iter()
+        .filter_map(annotation)
+    {
         if !parts.contains(&part) {
             parts.push(part);
         }
     }
-    let rule = log.attributes.get(EXPRESSION).map(|rule| format!("rule: {}", truncate(rule, TEXT_MAX)));
-    let runbook = annotation("runbook_url").or_else(|| annotation("runbook")).map(|runbook| format!("runbook: {runbook}"));
+    let rule = log
+        .attributes
+        .get(EXPRESSION)
+        .map(|rule| format!("rule: {}", truncate(rule, TEXT_MAX)));
+    let runbook = annotation("runbook_url")
+        .or_else(|| annotation("runbook"))
+        .map(|runbook| format!("runbook: {runbook}"));
     parts.extend(rule.into_iter().chain(runbook));
     let name = truncate(name, NAME_MAX);
-    if parts.is_empty() { name } else { format!("{name}: {}", parts.join("; ")) }
+    if parts.is_empty() {
+        name
+    } else {
+        format!("{name}: {}", parts.join("; "))
+    }
 }
 
 fn truncate(text: &str, characters_max: usize) -> String {
@@ -269,7 +362,10 @@ fn truncate(text: &str, characters_max: usize) -> String {
 }
 
 fn label<'a>(log: &'a LogRecord, name: &str) -> Option<&'a str> {
-    log.attributes.get(&format!("{LABEL}{name}")).map(String::as_str).filter(|text| !text.is_empty())
+    log.attributes
+        .get(&format!("{LABEL}{name}"))
+        .map(String::as_str)
+        .filter(|text| !text.is_empty())
 }
 
 fn time(log: &LogRecord, attribute: &str) -> Option<Timestamp> {

@@ -1,6 +1,7 @@
 //! Finds the alerts that a failed node caused.
 //!
-//! Pod alerts rarely name the node, so it is taken from telemetry. Without telemetry, an alert is attributed to the node if it began at about the same time and is typical of a node failure.
+//! Pod alerts rarely name the node, so it is taken from telemetry. Without telemetry, an alert is
+//! attributed to the node if it began at about the same time and is typical of a node failure.
 
 use super::FiringAlert;
 use crate::service::ServiceState;
@@ -10,7 +11,8 @@ use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Pods that became unavailable within this time of a node failure are attributed to it. Rules wait up to 15 minutes before they fire.
+/// Pods that became unavailable within this time of a node failure are attributed to it. Rules wait
+/// up to 15 minutes before they fire.
 const FAILURE_WINDOW_MS: i64 = 30 * 60_000;
 /// The corresponding window for warnings from unknown rules.
 const WARNING_WINDOW_MS: i64 = 10 * 60_000;
@@ -30,7 +32,9 @@ impl FailedNode {
         is_node.then(|| Self {
             id: alert.service.clone(),
             since: alert.since,
-            is_address: node_name(&alert.service).parse::<std::net::IpAddr>().is_ok(),
+            is_address: node_name(&alert.service)
+                .parse::<std::net::IpAddr>()
+                .is_ok(),
         })
     }
 }
@@ -44,35 +48,55 @@ pub(super) fn mark<'a>(
     if nodes.is_empty() {
         return;
     }
-    let mut alerts: Vec<&mut FiringAlert> =
-        alerts.filter(|alert| alert.can_result_from_node_failure() && alert.taken_down_by.is_none()).collect();
+    let mut alerts: Vec<&mut FiringAlert> = alerts
+        .filter(|alert| alert.can_result_from_node_failure() && alert.taken_down_by.is_none())
+        .collect();
     let mut down: BTreeMap<ServiceId, ServiceId> = BTreeMap::new();
     for alert in &mut alerts {
-        alert.taken_down_by = nodes.iter().find(|node| has_taken_down(node, alert, services)).map(|node| node.id.clone());
+        alert.taken_down_by = nodes
+            .iter()
+            .find(|node| has_taken_down(node, alert, services))
+            .map(|node| node.id.clone());
         if let Some(node) = &alert.taken_down_by {
             down.insert(alert.service.clone(), node.clone());
         }
     }
     // All other alerts of an affected workload have the same cause.
-    for alert in alerts.into_iter().filter(|alert| alert.taken_down_by.is_none()) {
+    for alert in alerts
+        .into_iter()
+        .filter(|alert| alert.taken_down_by.is_none())
+    {
         alert.taken_down_by = down.get(&alert.service).cloned();
     }
 }
 
-fn has_taken_down(node: &FailedNode, alert: &FiringAlert, services: &BTreeMap<ServiceId, ServiceState>) -> bool {
+fn has_taken_down(
+    node: &FailedNode,
+    alert: &FiringAlert,
+    services: &BTreeMap<ServiceId, ServiceState>,
+) -> bool {
     let apart_ms = alert.since.since_ms(node.since).abs();
-    if alert.service == node.id || alert.service.cluster != node.id.cluster || apart_ms > FAILURE_WINDOW_MS {
+    if alert.service == node.id
+        || alert.service.cluster != node.id.cluster
+        || apart_ms > FAILURE_WINDOW_MS
+    {
         return false;
     }
     if alert.symptom == Symptom::NodeUnavailable {
         // The node exporter reports the same node under its IP address.
-        return !node.is_address && node_name(&alert.service).parse::<std::net::IpAddr>().is_ok();
+        return !node.is_address
+            && node_name(&alert.service)
+                .parse::<std::net::IpAddr>()
+                .is_ok();
     }
     let name = node_name(&node.id);
     if let Some(named) = &alert.node {
         return named == name;
     }
-    if services.get(&alert.service).is_some_and(|state| state.runs_on(name)) {
+    if services
+        .get(&alert.service)
+        .is_some_and(|state| state.runs_on(name))
+    {
         return true;
     }
     match alert.symptom {
@@ -83,10 +107,16 @@ fn has_taken_down(node: &FailedNode, alert: &FiringAlert, services: &BTreeMap<Se
 }
 
 fn node_name(node: &ServiceId) -> &str {
-    node.name.split_once('/').map_or(&node.name, |(_, name)| name)
+    node.name
+        .split_once('/')
+        .map_or(&node.name, |(_, name)| name)
 }
 
 /// Returns the nodes that are the cause of at least one firing alert.
-pub(super) fn with_workloads_down<'a>(alerts: impl Iterator<Item = &'a FiringAlert>) -> BTreeSet<ServiceId> {
-    alerts.filter_map(|alert| alert.taken_down_by.clone()).collect()
+pub(super) fn with_workloads_down<'a>(
+    alerts: impl Iterator<Item = &'a FiringAlert>,
+) -> BTreeSet<ServiceId> {
+    alerts
+        .filter_map(|alert| alert.taken_down_by.clone())
+        .collect()
 }

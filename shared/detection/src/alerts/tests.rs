@@ -1,7 +1,9 @@
 //! Tests how alerts become incidents.
 
 use crate::{CorrelationSettings, Correlator, DetectionSettings, Detector, IncidentEvent};
-use picket_core::alert::{ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS};
+use picket_core::alert::{
+    ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS,
+};
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
@@ -33,7 +35,15 @@ impl Alert {
     fn new(name: &'static str, kind: &str, service: &str, since_s: i64) -> Self {
         let namespace = if kind == "Node" { "" } else { "shop" };
         let service = ServiceId::of_workload("east", namespace, kind, service);
-        Self { name, service, pod: None, node: None, level: Level::Critical, since_s, more: Vec::new() }
+        Self {
+            name,
+            service,
+            pod: None,
+            node: None,
+            level: Level::Critical,
+            since_s,
+            more: Vec::new(),
+        }
     }
 
     fn level(self, level: Level) -> Self {
@@ -47,17 +57,38 @@ impl Alert {
 
     fn signal(&self, at_s: i64, resolved_s: Option<i64>) -> Signal {
         let mut attributes = BTreeMap::from([
-            (STATUS.to_owned(), if resolved_s.is_some() { RESOLVED } else { "firing" }.to_owned()),
-            (FINGERPRINT.to_owned(), format!("{}-{}-{:?}", self.name, self.service, self.pod)),
+            (
+                STATUS.to_owned(),
+                if resolved_s.is_some() {
+                    RESOLVED
+                } else {
+                    "firing"
+                }
+                .to_owned(),
+            ),
+            (
+                FINGERPRINT.to_owned(),
+                format!("{}-{}-{:?}", self.name, self.service, self.pod),
+            ),
             (STARTS_AT.to_owned(), at(self.since_s).0.to_string()),
             (format!("{LABEL}alertname"), self.name.to_owned()),
         ]);
         attributes.extend(resolved_s.map(|s| (ENDS_AT.to_owned(), at(s).0.to_string())));
         attributes.extend(self.more.iter().cloned());
-        let resource =
-            Resource { service: self.service.clone(), pod: self.pod.clone(), node: self.node.map(str::to_owned), ..Resource::default() };
+        let resource = Resource {
+            service: self.service.clone(),
+            pod: self.pod.clone(),
+            node: self.node.map(str::to_owned),
+            ..Resource::default()
+        };
         let severity = self.level.severity_number();
-        Signal::Log(LogRecord { resource, at: at(at_s), severity, body: String::new(), attributes })
+        Signal::Log(LogRecord {
+            resource,
+            at: at(at_s),
+            severity,
+            body: String::new(),
+            attributes,
+        })
     }
 }
 
@@ -73,15 +104,25 @@ impl Bench {
         let mut detector = Detector::new(DetectionSettings::default());
         detector.tick(at(-TICK_S));
         let correlator = Correlator::new(CorrelationSettings::default(), "east".into());
-        Self { detector, correlator, now_s: 0, ids: BTreeSet::new() }
+        Self {
+            detector,
+            correlator,
+            now_s: 0,
+            ids: BTreeSet::new(),
+        }
     }
 
     fn fires(&mut self, alerts: &[Alert]) {
-        alerts.iter().for_each(|alert| self.detector.observe(&alert.signal(self.now_s, None)));
+        alerts
+            .iter()
+            .for_each(|alert| self.detector.observe(&alert.signal(self.now_s, None)));
     }
 
     fn resolves(&mut self, alerts: &[Alert]) {
-        alerts.iter().for_each(|alert| self.detector.observe(&alert.signal(self.now_s, Some(self.now_s))));
+        alerts.iter().for_each(|alert| {
+            self.detector
+                .observe(&alert.signal(self.now_s, Some(self.now_s)))
+        });
     }
 
     /// Ticks every five seconds for the given time.
@@ -90,10 +131,17 @@ impl Bench {
         for _ in 0..seconds / TICK_S {
             let now = at(self.now_s);
             let anomalies = self.detector.tick(now);
-            events.extend(self.correlator.ingest(&anomalies, &ServiceGraph::default(), None, now, now));
+            events.extend(self.correlator.ingest(
+                &anomalies,
+                &ServiceGraph::default(),
+                None,
+                now,
+                now,
+            ));
             self.now_s += TICK_S;
         }
-        self.ids.extend(events.iter().map(|event| event.incident().id.to_string()));
+        self.ids
+            .extend(events.iter().map(|event| event.incident().id.to_string()));
         events
     }
 
@@ -115,10 +163,25 @@ fn alert_opens_and_resolves_one_incident() {
         bench.fires(std::slice::from_ref(&alert));
         bench.run(300);
     }
-    let [incident] = &bench.open()[..] else { panic!("{:?}", bench.open()) };
-    assert_eq!((incident.service.to_string().as_str(), incident.severity), ("east/shop/cart", Severity::Two));
-    assert_eq!((incident.anomalies[0].symptom, incident.anomalies[0].object.as_deref()), (Symptom::AlertFiring, Some("HighErrorRate")));
-    assert_eq!(bench.ids.len(), 1, "sent again and again it is the same incident");
+    let [incident] = &bench.open()[..] else {
+        panic!("{:?}", bench.open())
+    };
+    assert_eq!(
+        (incident.service.to_string().as_str(), incident.severity),
+        ("east/shop/cart", Severity::Two)
+    );
+    assert_eq!(
+        (
+            incident.anomalies[0].symptom,
+            incident.anomalies[0].object.as_deref()
+        ),
+        (Symptom::AlertFiring, Some("HighErrorRate"))
+    );
+    assert_eq!(
+        bench.ids.len(),
+        1,
+        "sent again and again it is the same incident"
+    );
     bench.resolves(std::slice::from_ref(&alert));
     let events = bench.run(60);
     assert!(
@@ -126,8 +189,14 @@ fn alert_opens_and_resolves_one_incident() {
         "{events:?}"
     );
     bench.fires(std::slice::from_ref(&alert));
-    assert!(bench.run(60).is_empty(), "a late notification opens no incident");
-    bench.fires(&[Alert { since_s: bench.now_s, ..alert }]);
+    assert!(
+        bench.run(60).is_empty(),
+        "a late notification opens no incident"
+    );
+    bench.fires(&[Alert {
+        since_s: bench.now_s,
+        ..alert
+    }]);
     bench.run(10);
     assert_eq!(bench.open().len(), 1, "it fires anew");
 }
@@ -146,32 +215,75 @@ fn the_severity_of_the_rule_counts() {
         assert_eq!(bench.open()[0].severity, severity, "{level:?}");
     }
     let mut bench = Bench::new();
-    let risk = Alert::new("NodeFilesystemAlmostOutOfSpace", "Node", "10.0.0.21", 0).with("alert.label.mountpoint", "/");
+    let risk = Alert::new("NodeFilesystemAlmostOutOfSpace", "Node", "10.0.0.21", 0)
+        .with("alert.label.mountpoint", "/");
     bench.fires(&[risk]);
     bench.run(10);
     let incident = bench.open()[0];
-    assert_eq!((incident.service.to_string().as_str(), incident.severity), ("east//Node/10.0.0.21", Severity::Two));
-    assert_eq!((incident.anomalies[0].symptom, incident.anomalies[0].object.as_deref()), (Symptom::DiskFilling, Some("/")));
+    assert_eq!(
+        (incident.service.to_string().as_str(), incident.severity),
+        ("east//Node/10.0.0.21", Severity::Two)
+    );
+    assert_eq!(
+        (
+            incident.anomalies[0].symptom,
+            incident.anomalies[0].object.as_deref()
+        ),
+        (Symptom::DiskFilling, Some("/"))
+    );
 }
 
 #[test]
 fn groups_alerts_by_workload() {
     let mut bench = Bench::new();
     let alerts = [
-        Alert { pod: Some("cart-1".into()), ..Alert::new("KubePodCrashLooping", "Deployment", "cart", -60) }.level(Level::Warning),
-        Alert { pod: Some("cart-2".into()), ..Alert::new("KubePodCrashLooping", "Deployment", "cart", -40) },
-        Alert::new("KubeDeploymentReplicasMismatch", "Deployment", "cart", -20).level(Level::Warning),
+        Alert {
+            pod: Some("cart-1".into()),
+            ..Alert::new("KubePodCrashLooping", "Deployment", "cart", -60)
+        }
+        .level(Level::Warning),
+        Alert {
+            pod: Some("cart-2".into()),
+            ..Alert::new("KubePodCrashLooping", "Deployment", "cart", -40)
+        },
+        Alert::new("KubeDeploymentReplicasMismatch", "Deployment", "cart", -20)
+            .level(Level::Warning),
         Alert::new("CartOrdersStuck", "Deployment", "cart", -20),
     ];
     bench.fires(&alerts);
     bench.run(10);
-    let [incident] = &bench.open()[..] else { panic!("{:?}", bench.open()) };
-    assert_eq!(incident.symptoms(), [Symptom::CrashLoop, Symptom::ReplicasUnavailable, Symptom::AlertFiring]);
-    let looping = incident.anomalies.iter().find(|a| a.symptom == Symptom::CrashLoop).unwrap();
-    assert_eq!((looping.value, looping.score, looping.pod.as_deref(), looping.onset), (2.0, Level::Critical.score(), None, at(-60)));
+    let [incident] = &bench.open()[..] else {
+        panic!("{:?}", bench.open())
+    };
+    assert_eq!(
+        incident.symptoms(),
+        [
+            Symptom::CrashLoop,
+            Symptom::ReplicasUnavailable,
+            Symptom::AlertFiring
+        ]
+    );
+    let looping = incident
+        .anomalies
+        .iter()
+        .find(|a| a.symptom == Symptom::CrashLoop)
+        .unwrap();
+    assert_eq!(
+        (
+            looping.value,
+            looping.score,
+            looping.pod.as_deref(),
+            looping.onset
+        ),
+        (2.0, Level::Critical.score(), None, at(-60))
+    );
     bench.resolves(&alerts[..3]);
     bench.run(60);
-    assert_eq!(bench.open()[0].symptoms(), [Symptom::AlertFiring], "what is resolved is no evidence any more");
+    assert_eq!(
+        bench.open()[0].symptoms(),
+        [Symptom::AlertFiring],
+        "what is resolved is no evidence any more"
+    );
     assert_eq!(bench.ids.len(), 1);
 }
 
@@ -180,11 +292,19 @@ fn anomaly_includes_annotations() {
     let mut bench = Bench::new();
     let alert = Alert::new("HighErrorRate", "Deployment", "cart", 0)
         .with(&format!("{ANNOTATION}summary"), "Checkout fails")
-        .with(&format!("{ANNOTATION}description"), "5 % of orders are lost")
-        .with(&format!("{ANNOTATION}runbook_url"), "https://wiki.example/cart")
+        .with(
+            &format!("{ANNOTATION}description"),
+            "5 % of orders are lost",
+        )
+        .with(
+            &format!("{ANNOTATION}runbook_url"),
+            "https://wiki.example/cart",
+        )
         .with(EXPRESSION, "rate(errors[5m]) > 0.05");
     bench.fires(&[alert]);
-    let [anomaly] = &bench.anomalies()[..] else { panic!() };
+    let [anomaly] = &bench.anomalies()[..] else {
+        panic!()
+    };
     assert_eq!(anomaly.detector, DetectorKind::Alert);
     assert_eq!(
         anomaly.series,
@@ -192,7 +312,8 @@ fn anomaly_includes_annotations() {
     );
 }
 
-/// Returns forty alerts: for the node by name and by address, for pods, for workloads, and from unknown rules.
+/// Returns forty alerts: for the node by name and by address, for pods, for workloads, and from
+/// unknown rules.
 fn node_failure() -> Vec<Alert> {
     let mut alerts = vec![
         Alert::new("KubeNodeNotReady", "Node", "worker-3", 0).level(Level::Warning),
@@ -200,12 +321,27 @@ fn node_failure() -> Vec<Alert> {
     ];
     for n in 0..30 {
         let name = format!("service-{n}");
-        let alert = Alert::new("KubePodNotReady", "Deployment", &name, 10 * n - 100).level(Level::Warning);
-        alerts.push(Alert { pod: Some(format!("{name}-7d4b9c6f5-x2x9k")), ..alert });
+        let alert =
+            Alert::new("KubePodNotReady", "Deployment", &name, 10 * n - 100).level(Level::Warning);
+        alerts.push(Alert {
+            pod: Some(format!("{name}-7d4b9c6f5-x2x9k")),
+            ..alert
+        });
     }
     for n in 0..4 {
-        alerts.push(Alert::new("KubeDeploymentReplicasMismatch", "Deployment", &format!("service-{n}"), 60).level(Level::Warning));
-        alerts.push(Alert::new("QueueGrows", "Deployment", &format!("worker-{n}"), 90).level(Level::Warning));
+        alerts.push(
+            Alert::new(
+                "KubeDeploymentReplicasMismatch",
+                "Deployment",
+                &format!("service-{n}"),
+                60,
+            )
+            .level(Level::Warning),
+        );
+        alerts.push(
+            Alert::new("QueueGrows", "Deployment", &format!("worker-{n}"), 90)
+                .level(Level::Warning),
+        );
     }
     alerts
 }
@@ -224,10 +360,23 @@ fn node_failure_is_one_incident() {
         bench.fires(&alerts);
         bench.run(30);
         let [incident] = &bench.open()[..] else {
-            panic!("late: {late}, {:?}", bench.open().iter().map(|i| &i.service).collect::<Vec<_>>())
+            panic!(
+                "late: {late}, {:?}",
+                bench.open().iter().map(|i| &i.service).collect::<Vec<_>>()
+            )
         };
-        assert_eq!((incident.service.to_string().as_str(), incident.services.len()), ("east//Node/worker-3", 36), "late: {late}");
-        assert_eq!((incident.severity, incident.fingerprint.as_str()), (Severity::Two, "east//Node/worker-3|node_unavailable"));
+        assert_eq!(
+            (
+                incident.service.to_string().as_str(),
+                incident.services.len()
+            ),
+            ("east//Node/worker-3", 36),
+            "late: {late}"
+        );
+        assert_eq!(
+            (incident.severity, incident.fingerprint.as_str()),
+            (Severity::Two, "east//Node/worker-3|node_unavailable")
+        );
 
         // The node recovers first, and the workloads follow.
         bench.resolves(&alerts[..1]);
@@ -245,7 +394,10 @@ fn node_failure_is_one_incident() {
 #[test]
 fn unrelated_alerts_keep_own_incidents() {
     let mut bench = Bench::new();
-    let elsewhere = Alert { node: Some("worker-1"), ..Alert::new("KubePodNotReady", "Deployment", "search", 5) };
+    let elsewhere = Alert {
+        node: Some("worker-1"),
+        ..Alert::new("KubePodNotReady", "Deployment", "search", 5)
+    };
     bench.fires(&[
         Alert::new("KubeNodeNotReady", "Node", "worker-3", 0),
         Alert::new("KubePodNotReady", "Deployment", "cart", 5),
@@ -254,7 +406,11 @@ fn unrelated_alerts_keep_own_incidents() {
         Alert::new("KubePodNotReady", "Deployment", "old", -86_400),
     ]);
     bench.run(10);
-    let mut roots: Vec<_> = bench.open().iter().map(|i| i.service.name.as_str()).collect();
+    let mut roots: Vec<_> = bench
+        .open()
+        .iter()
+        .map(|i| i.service.name.as_str())
+        .collect();
     roots.sort_unstable();
     assert_eq!(roots, ["Node/worker-3", "old", "pay", "search"]);
 }
@@ -272,21 +428,38 @@ fn finds_node_and_claim_owner_from_telemetry() {
             },
             name: name.into(),
             unit: String::new(),
-            attributes: pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect(),
+            attributes: pairs
+                .iter()
+                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
+                .collect(),
             at: at(0),
             value: MetricValue::Gauge { value: 1e9 },
         })
     };
-    bench.detector.observe(&point("container.memory.working_set", &[]));
-    bench.detector.observe(&point("k8s.volume.capacity", &[("k8s.persistentvolumeclaim.name", "data-db-0")]));
+    bench
+        .detector
+        .observe(&point("container.memory.working_set", &[]));
+    bench.detector.observe(&point(
+        "k8s.volume.capacity",
+        &[("k8s.persistentvolumeclaim.name", "data-db-0")],
+    ));
     bench.fires(&[
         Alert::new("KubeNodeNotReady", "Node", "worker-3", 0),
         Alert::new("OrdersLost", "Deployment", "db", 5),
-        Alert::new("KubePersistentVolumeFillingUp", "PersistentVolumeClaim", "data-db-0", 5)
-            .with("alert.label.persistentvolumeclaim", "data-db-0"),
+        Alert::new(
+            "KubePersistentVolumeFillingUp",
+            "PersistentVolumeClaim",
+            "data-db-0",
+            5,
+        )
+        .with("alert.label.persistentvolumeclaim", "data-db-0"),
     ]);
     bench.run(10);
-    let found: Vec<_> = bench.open().iter().map(|i| (i.service.name.as_str(), i.services.len())).collect();
+    let found: Vec<_> = bench
+        .open()
+        .iter()
+        .map(|i| (i.service.name.as_str(), i.services.len()))
+        .collect();
     assert_eq!(found, [("Node/worker-3", 2), ("db", 1)]);
 }
 
@@ -299,8 +472,13 @@ fn missing_heartbeat_opens_incident() {
         assert!(bench.run(300).is_empty());
     }
     bench.run(900);
-    let [incident] = &bench.open()[..] else { panic!("{:?}", bench.open()) };
-    assert_eq!((incident.anomalies[0].symptom, incident.severity), (Symptom::AlertsSilent, Severity::Three));
+    let [incident] = &bench.open()[..] else {
+        panic!("{:?}", bench.open())
+    };
+    assert_eq!(
+        (incident.anomalies[0].symptom, incident.severity),
+        (Symptom::AlertsSilent, Severity::Three)
+    );
     bench.fires(&[watchdog]);
     bench.run(60);
     assert!(bench.open().is_empty());
@@ -321,7 +499,10 @@ fn ignores_inhibitor_and_test_alerts() {
 fn alerts_are_bounded_and_expire() {
     let mut bench = Bench::new();
     for n in 0..super::ALERTS_MAX + 5 {
-        let alert = Alert { pod: Some(n.to_string()), ..Alert::new("Custom", "Deployment", "cart", 0) };
+        let alert = Alert {
+            pod: Some(n.to_string()),
+            ..Alert::new("Custom", "Deployment", "cart", 0)
+        };
         bench.detector.observe(&alert.signal(0, None));
     }
     assert_eq!(bench.anomalies()[0].value, super::ALERTS_MAX as f64);

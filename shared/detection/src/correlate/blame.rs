@@ -8,14 +8,18 @@ use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// A service with a recent rollout has a fault of its own if its error ratio is at least this share of its callee's.
+/// A service with a recent rollout has a fault of its own if its error ratio is at least this share
+/// of its callee's.
 const OWN_FAULT_SHARE: f64 = 0.5;
-/// A service fails requests by itself if its error ratio exceeds `EXCESS_ERRORS_FACTOR` times that of its callees plus `EXCESS_ERRORS_MARGIN`.
+/// A service fails requests by itself if its error ratio exceeds `EXCESS_ERRORS_FACTOR` times that
+/// of its callees plus `EXCESS_ERRORS_MARGIN`.
 const EXCESS_ERRORS_FACTOR: f64 = 2.0;
 const EXCESS_ERRORS_MARGIN: f64 = 0.1;
-/// A callee whose latency reaches this multiple of the usual makes its callers time out. Only the callers count those calls as failed.
+/// A callee whose latency reaches this multiple of the usual makes its callers time out. Only the
+/// callers count those calls as failed.
 const SLOW_ENOUGH_TO_FAIL: f64 = 3.0;
-/// If a caller waits longer than this multiple of the latency that the callee measures, the delay arises between them.
+/// If a caller waits longer than this multiple of the latency that the callee measures, the delay
+/// arises between them.
 const EXCESS_LATENCY_FACTOR: f64 = 3.0;
 /// Maximum number of calls that are followed.
 const WALK_MAX: usize = 32;
@@ -35,14 +39,14 @@ pub(super) struct Blame<'a> {
     monitored: &'a BTreeSet<ServiceId>,
     graph: &'a ServiceGraph,
     hops: u32,
-    /// How much later than its caller's trouble, in ms, a callee's trouble may begin and still be the cause. The order is not exact,
-    /// because detection evaluates windows.
+    /// How much later than its caller's trouble, in ms, a callee's trouble may begin and still be
+    /// the cause. The order is not exact, because detection evaluates windows.
     later_ms: RangeInclusive<i64>,
 }
 
 impl<'a> Blame<'a> {
-    /// `changed` contains the services with a rollout so recent that it may be the cause of their trouble. `monitored` contains those that
-    /// report the requests that they serve.
+    /// `changed` contains the services with a rollout so recent that it may be the cause of their
+    /// trouble. `monitored` contains those that report the requests that they serve.
     pub fn new(
         anomalies: &'a [Anomaly],
         changed: &'a BTreeSet<ServiceId>,
@@ -55,21 +59,36 @@ impl<'a> Blame<'a> {
         for anomaly in anomalies.iter().filter(|a| role(a) == Role::Fault) {
             let entry = by_service.entry(&anomaly.service).or_default();
             entry.anomalies.push(anomaly);
-            // The onset is that of the measured anomalies. An alert rule waits before it fires, and may have been firing for days.
+            // The onset is that of the measured anomalies. An alert rule waits before it fires, and
+            // may have been firing for days.
             if anomaly.alert_level().is_none() {
                 entry.onset = Some(entry.onset.map_or(anomaly.onset, |o| o.min(anomaly.onset)));
             }
             entry.own |= is_own(anomaly.symptom);
         }
-        for entry in by_service.values_mut().filter(|entry| entry.onset.is_none()) {
+        for entry in by_service
+            .values_mut()
+            .filter(|entry| entry.onset.is_none())
+        {
             entry.onset = entry.anomalies.iter().map(|a| a.onset).min();
         }
-        Self { by_service, changed, monitored, graph, hops, later_ms }
+        Self {
+            by_service,
+            changed,
+            monitored,
+            graph,
+            hops,
+            later_ms,
+        }
     }
 
-    /// Returns the root of each service with trouble. It is the service itself if nothing else explains the trouble.
+    /// Returns the root of each service with trouble. It is the service itself if nothing else
+    /// explains the trouble.
     pub fn roots(&self) -> BTreeMap<ServiceId, ServiceId> {
-        self.by_service.keys().map(|service| ((*service).clone(), self.root(service))).collect()
+        self.by_service
+            .keys()
+            .map(|service| ((*service).clone(), self.root(service)))
+            .collect()
     }
 
     /// Returns true if a service has trouble that no callee can have caused.
@@ -86,7 +105,10 @@ impl<'a> Blame<'a> {
             let Some(next) = self.blamed(&at) else { break };
             if !seen.insert(next.clone()) {
                 // The calls form a cycle. The service that showed trouble first is the cause.
-                let first = seen.iter().filter_map(|s| Some((self.by_service.get(s)?.onset?, s))).min();
+                let first = seen
+                    .iter()
+                    .filter_map(|s| Some((self.by_service.get(s)?.onset?, s)))
+                    .min();
                 return first.map_or(at, |(_, s)| s.clone());
             }
             at = next;
@@ -94,30 +116,56 @@ impl<'a> Blame<'a> {
         at
     }
 
-    /// Returns the callee that causes a service's trouble, unless the service's own rollout explains it better.
+    /// Returns the callee that causes a service's trouble, unless the service's own rollout
+    /// explains it better.
     fn blamed(&self, service: &ServiceId) -> Option<ServiceId> {
-        self.inherited(service).filter(|callee| !(self.changed.contains(service) && self.is_worse_than(service, callee)))
+        self.inherited(service).filter(|callee| {
+            !(self.changed.contains(service) && self.is_worse_than(service, callee))
+        })
     }
 
-    /// Returns true if the service fails or slows down more than the callee can explain. Trouble that is only passed on becomes weaker.
+    /// Returns true if the service fails or slows down more than the callee can explain. Trouble
+    /// that is only passed on becomes weaker.
     fn is_worse_than(&self, service: &ServiceId, callee: &ServiceId) -> bool {
         let of = |service: &ServiceId, symptom: Symptom| self.anomaly_of(service, symptom);
-        let seen_by_caller = self.by_service.get(service).into_iter().flat_map(|s| &s.anomalies);
-        let seen_by_caller = seen_by_caller.filter(|a| a.symptom == Symptom::DependencyErrorsHigh && a.peer.as_ref() == Some(callee));
-        let failing = of(callee, Symptom::ErrorRateHigh).into_iter().chain(seen_by_caller.copied()).map(|a| a.value).fold(0.0, f64::max);
+        let seen_by_caller = self
+            .by_service
+            .get(service)
+            .into_iter()
+            .flat_map(|s| &s.anomalies);
+        let seen_by_caller = seen_by_caller.filter(|a| {
+            a.symptom == Symptom::DependencyErrorsHigh && a.peer.as_ref() == Some(callee)
+        });
+        let failing = of(callee, Symptom::ErrorRateHigh)
+            .into_iter()
+            .chain(seen_by_caller.copied())
+            .map(|a| a.value)
+            .fold(0.0, f64::max);
         let slowing = |a: &Anomaly| a.value / a.expected.max(f64::MIN_POSITIVE);
         of(service, Symptom::ErrorRateHigh).is_some_and(|a| a.value >= OWN_FAULT_SHARE * failing)
-            || of(service, Symptom::LatencyHigh).is_some_and(|a| slowing(a) > of(callee, Symptom::LatencyHigh).map_or(1.0, slowing))
+            || of(service, Symptom::LatencyHigh)
+                .is_some_and(|a| slowing(a) > of(callee, Symptom::LatencyHigh).map_or(1.0, slowing))
     }
 
-    /// Returns true if the service fails or waits more than its callees' own measurements explain. Then the service itself, or the
-    /// connection to its callees, has a fault in addition to any that the callees have.
+    /// Returns true if the service fails or waits more than its callees' own measurements explain.
+    /// Then the service itself, or the connection to its callees, has a fault in addition to any
+    /// that the callees have.
     fn exceeds_callees(&self, service: &ServiceId) -> bool {
-        let Some(entry) = self.by_service.get(service) else { return false };
+        let Some(entry) = self.by_service.get(service) else {
+            return false;
+        };
         let peers = entry.anomalies.iter().filter_map(|a| a.peer.clone());
-        let callees: BTreeSet<ServiceId> = self.graph.callees(service).into_iter().chain(peers).collect();
+        let callees: BTreeSet<ServiceId> = self
+            .graph
+            .callees(service)
+            .into_iter()
+            .chain(peers)
+            .collect();
         // A callee that is down or restarting does not measure the calls that it misses.
-        if callees.iter().any(|callee| self.by_service.get(callee).is_some_and(|s| s.own)) {
+        if callees
+            .iter()
+            .any(|callee| self.by_service.get(callee).is_some_and(|s| s.own))
+        {
             return false;
         }
         let waits = |a: &Anomaly| {
@@ -131,24 +179,54 @@ impl<'a> Blame<'a> {
             return true;
         }
         let slow = |a: &Anomaly| a.value >= SLOW_ENOUGH_TO_FAIL * a.expected;
-        let waited_for = entry.anomalies.iter().copied().filter(|a| a.symptom == Symptom::DependencyLatencyHigh);
-        if waited_for.chain(callees.iter().filter_map(|c| self.anomaly_of(c, Symptom::LatencyHigh))).any(slow) {
+        let waited_for = entry
+            .anomalies
+            .iter()
+            .copied()
+            .filter(|a| a.symptom == Symptom::DependencyLatencyHigh);
+        if waited_for
+            .chain(
+                callees
+                    .iter()
+                    .filter_map(|c| self.anomaly_of(c, Symptom::LatencyHigh)),
+            )
+            .any(slow)
+        {
             return false;
         }
-        let failed_calls = entry.anomalies.iter().copied().filter(|a| a.symptom == Symptom::DependencyErrorsHigh);
-        let by_callees = callees.iter().filter_map(|c| self.anomaly_of(c, Symptom::ErrorRateHigh));
-        let more = |than: f64, failing: f64| failing > EXCESS_ERRORS_FACTOR * than + EXCESS_ERRORS_MARGIN;
+        let failed_calls = entry
+            .anomalies
+            .iter()
+            .copied()
+            .filter(|a| a.symptom == Symptom::DependencyErrorsHigh);
+        let by_callees = callees
+            .iter()
+            .filter_map(|c| self.anomaly_of(c, Symptom::ErrorRateHigh));
+        let more =
+            |than: f64, failing: f64| failing > EXCESS_ERRORS_FACTOR * than + EXCESS_ERRORS_MARGIN;
         let calls = failed_calls.clone().map(|a| a.value).fold(0.0, f64::max);
         let served = by_callees.map(|a| a.value).fold(0.0, f64::max);
-        let own = self.anomaly_of(service, Symptom::ErrorRateHigh).is_some_and(|a| more(calls.max(served), a.value));
+        let own = self
+            .anomaly_of(service, Symptom::ErrorRateHigh)
+            .is_some_and(|a| more(calls.max(served), a.value));
         // Only callees with anomalies of their own can be compared.
-        let between =
-            failed_calls.filter(|a| a.peer.as_ref().is_some_and(|p| self.by_service.contains_key(p))).any(|a| more(served, a.value));
+        let between = failed_calls
+            .filter(|a| {
+                a.peer
+                    .as_ref()
+                    .is_some_and(|p| self.by_service.contains_key(p))
+            })
+            .any(|a| more(served, a.value));
         own || between
     }
 
     fn anomaly_of(&self, service: &ServiceId, symptom: Symptom) -> Option<&'a Anomaly> {
-        self.by_service.get(service)?.anomalies.iter().find(|a| a.symptom == symptom && &a.service == service).copied()
+        self.by_service
+            .get(service)?
+            .anomalies
+            .iter()
+            .find(|a| a.symptom == symptom && &a.service == service)
+            .copied()
     }
 
     fn inherited(&self, service: &ServiceId) -> Option<ServiceId> {
@@ -157,32 +235,56 @@ impl<'a> Blame<'a> {
             return None;
         }
         let onset = entry.onset?;
-        // Failing or slow calls name the callee. Of several callees, the one with the highest anomaly score is used. The calls to it may have
-        // become slow later than the service itself, which may still suffer from an earlier fault.
-        let pointed = entry.anomalies.iter().filter(|a| is_about_peer(a.symptom)).filter_map(|a| Some((a.peer.as_ref()?, a)));
+        // Failing or slow calls name the callee. Of several callees, the one with the highest
+        // anomaly score is used. The calls to it may have become slow later than the service
+        // itself, which may still suffer from an earlier fault.
+        let pointed = entry
+            .anomalies
+            .iter()
+            .filter(|a| is_about_peer(a.symptom))
+            .filter_map(|a| Some((a.peer.as_ref()?, a)));
         let pointed = pointed
-            .filter(|(peer, a)| *peer != service && (self.explains(peer, onset) || self.explains(peer, a.onset)))
+            .filter(|(peer, a)| {
+                *peer != service && (self.explains(peer, onset) || self.explains(peer, a.onset))
+            })
             .max_by(|a, b| a.1.score.total_cmp(&b.1.score).then(b.0.cmp(a.0)));
         if let Some((peer, _)) = pointed {
             return Some(peer.clone());
         }
-        if entry.anomalies.iter().any(|a| is_about_peer(a.symptom) && a.peer.as_ref().is_some_and(|p| self.is_implicated(p))) {
-            let accused = entry.anomalies.iter().filter_map(|a| a.peer.as_ref()).find(|p| self.is_implicated(p));
+        if entry.anomalies.iter().any(|a| {
+            is_about_peer(a.symptom) && a.peer.as_ref().is_some_and(|p| self.is_implicated(p))
+        }) {
+            let accused = entry
+                .anomalies
+                .iter()
+                .filter_map(|a| a.peer.as_ref())
+                .find(|p| self.is_implicated(p));
             return accused.cloned();
         }
-        // Otherwise slowness and failures come from the nearest callee that shows trouble. A full connection pool is a consequence of
-        // waiting.
+        // Otherwise slowness and failures come from the nearest callee that shows trouble. A full
+        // connection pool is a consequence of waiting.
         let inheritable = |a: &&Anomaly| {
             is_about_peer(a.symptom)
-                || matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh | Symptom::ConnectionsSaturated)
+                || matches!(
+                    a.symptom,
+                    Symptom::LatencyHigh | Symptom::ErrorRateHigh | Symptom::ConnectionsSaturated
+                )
                 || (a.alert_level().is_some() && !is_own(a.symptom))
         };
         if !entry.anomalies.iter().all(inheritable) {
             return None;
         }
-        let near = self.graph.dependencies(service).into_iter().filter(|(callee, hops)| *hops <= self.hops && self.explains(callee, onset));
-        near.min_by(|a, b| a.1.cmp(&b.1).then_with(|| self.onset(&a.0).cmp(&self.onset(&b.0))).then_with(|| a.0.cmp(&b.0)))
-            .map(|(callee, _)| callee)
+        let near = self
+            .graph
+            .dependencies(service)
+            .into_iter()
+            .filter(|(callee, hops)| *hops <= self.hops && self.explains(callee, onset));
+        near.min_by(|a, b| {
+            a.1.cmp(&b.1)
+                .then_with(|| self.onset(&a.0).cmp(&self.onset(&b.0)))
+                .then_with(|| a.0.cmp(&b.0))
+        })
+        .map(|(callee, _)| callee)
     }
 
     fn onset(&self, service: &ServiceId) -> Option<Timestamp> {
@@ -191,26 +293,39 @@ impl<'a> Blame<'a> {
 
     /// Returns true if a callee shows trouble that began in time to be the cause.
     fn explains(&self, callee: &ServiceId, onset: Timestamp) -> bool {
-        self.onset(callee).is_some_and(|began| self.later_ms.contains(&began.since_ms(onset)))
+        self.onset(callee)
+            .is_some_and(|began| self.later_ms.contains(&began.since_ms(onset)))
     }
 
-    /// Returns true if callers complain about a callee that shows no anomaly itself. Complaints from two services are always enough. A
-    /// complaint from one is enough if the callee does not report its own requests, is inside the cluster, and is the only callee that the
-    /// service complains about. Otherwise the cause may be something that several callees have in common, or the connection out of the
-    /// cluster.
+    /// Returns true if callers complain about a callee that shows no anomaly itself. Complaints
+    /// from two services are always enough. A complaint from one is enough if the callee does not
+    /// report its own requests, is inside the cluster, and is the only callee that the service
+    /// complains about. Otherwise the cause may be something that several callees have in common,
+    /// or the connection out of the cluster.
     fn is_implicated(&self, callee: &ServiceId) -> bool {
         if self.by_service.contains_key(callee) {
             return false;
         }
-        let complains = |s: &&ServiceAnomalies<'_>| s.anomalies.iter().any(|a| a.peer.as_ref() == Some(callee));
+        let complains =
+            |s: &&ServiceAnomalies<'_>| s.anomalies.iter().any(|a| a.peer.as_ref() == Some(callee));
         let mut accusers = self.by_service.values().filter(complains);
-        let Some(accuser) = accusers.next() else { return false };
-        let is_only_one = || accuser.anomalies.iter().filter_map(|a| a.peer.as_ref()).all(|peer| peer == callee);
-        accusers.next().is_some() || (!self.monitored.contains(callee) && !is_outside(callee) && is_only_one())
+        let Some(accuser) = accusers.next() else {
+            return false;
+        };
+        let is_only_one = || {
+            accuser
+                .anomalies
+                .iter()
+                .filter_map(|a| a.peer.as_ref())
+                .all(|peer| peer == callee)
+        };
+        accusers.next().is_some()
+            || (!self.monitored.contains(callee) && !is_outside(callee) && is_only_one())
     }
 }
 
-/// Returns true for a host outside the cluster. It has no namespace, and its name is a domain or an address.
+/// Returns true for a host outside the cluster. It has no namespace, and its name is a domain or an
+/// address.
 fn is_outside(service: &ServiceId) -> bool {
     service.namespace.is_empty() && service.name.contains(['.', ':'])
 }

@@ -28,7 +28,8 @@ const RESOLVED_MAX: usize = 200;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CorrelationSettings {
-    /// Anomalies this far apart can have one cause, and an incident resolved this recently is reopened rather than repeated.
+    /// Anomalies this far apart can have one cause, and an incident resolved this recently is
+    /// reopened rather than repeated.
     pub dedup_window_ms: i64,
     /// Maximum number of open incidents per service.
     pub max_incidents_per_service: usize,
@@ -36,9 +37,11 @@ pub struct CorrelationSettings {
     pub max_incidents: usize,
     /// Time without any of its anomalies after which an incident is resolved.
     pub quiet_ms: i64,
-    /// Maximum distance in the call graph over which latency is attributed to a callee and context is added to an incident.
+    /// Maximum distance in the call graph over which latency is attributed to a callee and context
+    /// is added to an incident.
     pub group_hops: u32,
-    /// Time to wait for a callee's own report before opening an incident that only its callers show.
+    /// Time to wait for a callee's own report before opening an incident that only its callers
+    /// show.
     pub settle_ms: i64,
     /// Interval at which an open incident is reported again with its current values.
     pub refresh_ms: i64,
@@ -143,7 +146,8 @@ impl Correlator {
         }
     }
 
-    /// Extends the timeouts to suit the interval at which services report their requests ([`crate::Detector::interval_ms`]).
+    /// Extends the timeouts to suit the interval at which services report their requests
+    /// ([`crate::Detector::interval_ms`]).
     pub fn set_reporting_interval(&mut self, interval_ms: i64) {
         let interval_ms = interval_ms.clamp(0, INTERVAL_MAX_MS);
         let (configured, settings) = (&self.configured, &mut self.settings);
@@ -164,22 +168,33 @@ impl Correlator {
         self.suppressed
     }
 
-    /// Sets the services that report the requests that they serve ([`crate::Detector::monitored_services`]). A complaint about any other service is
-    /// evidence against it.
+    /// Sets the services that report the requests that they serve
+    /// ([`crate::Detector::monitored_services`]). A complaint about any other service is evidence
+    /// against it.
     pub fn set_monitored_services(&mut self, services: BTreeSet<ServiceId>) {
         self.monitored = services;
     }
 
-    /// Records rollouts. A service with a recent rollout may be a cause even if its callee also shows anomalies.
+    /// Records rollouts. A service with a recent rollout may be a cause even if its callee also
+    /// shows anomalies.
     pub fn note_changes(&mut self, changes: &[ChangeEvent], seen: Timestamp) {
-        self.changes.retain(|_, at| seen.since_ms(*at) <= self.settings.dedup_window_ms);
-        for change in changes.iter().filter(|c| c.kind == ChangeKind::Deployment && c.service.cluster == self.cluster) {
-            let newest = self.changes.entry(change.service.clone()).or_insert(change.at);
+        self.changes
+            .retain(|_, at| seen.since_ms(*at) <= self.settings.dedup_window_ms);
+        for change in changes
+            .iter()
+            .filter(|c| c.kind == ChangeKind::Deployment && c.service.cluster == self.cluster)
+        {
+            let newest = self
+                .changes
+                .entry(change.service.clone())
+                .or_insert(change.at);
             *newest = change.at.max(*newest);
         }
     }
 
-    /// Processes the current anomalies from [`crate::Detector::tick`] and returns the resulting events. `seen` is the time up to which metrics have arrived ([`crate::Detector::seen_until`]). Incidents are opened and resolved at `now`.
+    /// Processes the current anomalies from [`crate::Detector::tick`] and returns the resulting
+    /// events. `seen` is the time up to which metrics have arrived
+    /// ([`crate::Detector::seen_until`]). Incidents are opened and resolved at `now`.
     pub fn ingest(
         &mut self,
         anomalies: &[Anomaly],
@@ -188,13 +203,28 @@ impl Correlator {
         seen: Timestamp,
         now: Timestamp,
     ) -> Vec<IncidentEvent> {
-        let mut anomalies: Vec<Anomaly> = anomalies.iter().filter(|a| a.service.cluster == self.cluster).cloned().collect();
+        let mut anomalies: Vec<Anomaly> = anomalies
+            .iter()
+            .filter(|a| a.service.cluster == self.cluster)
+            .cloned()
+            .collect();
         anomalies.sort_by_key(|a| (a.onset, key(a)));
-        let changed: BTreeSet<ServiceId> =
-            self.changes.iter().filter(|(_, at)| seen.since_ms(**at) <= self.settings.dedup_window_ms).map(|(s, _)| s.clone()).collect();
+        let changed: BTreeSet<ServiceId> = self
+            .changes
+            .iter()
+            .filter(|(_, at)| seen.since_ms(**at) <= self.settings.dedup_window_ms)
+            .map(|(s, _)| s.clone())
+            .collect();
         let monitored = std::mem::take(&mut self.monitored);
         let later_ms = -self.settings.dedup_window_ms..=self.later_ms;
-        let blame = Blame::new(&anomalies, &changed, &monitored, graph, self.settings.group_hops, later_ms);
+        let blame = Blame::new(
+            &anomalies,
+            &changed,
+            &monitored,
+            graph,
+            self.settings.group_hops,
+            later_ms,
+        );
         let mut roots = blame.roots();
         assign_node_roots(&anomalies, &mut roots);
         let mut events = Vec::new();
@@ -202,19 +232,39 @@ impl Correlator {
 
         let mut groups: BTreeMap<GroupKey, Vec<Anomaly>> = BTreeMap::new();
         for anomaly in &anomalies {
-            let root = roots.get(&anomaly.service).filter(|root| role(anomaly) == Role::Fault && !blame.is_own(root));
-            if root.is_some_and(|root| self.join_recovering_incident(anomaly, root, graph, seen, now)) {
+            let root = roots
+                .get(&anomaly.service)
+                .filter(|root| role(anomaly) == Role::Fault && !blame.is_own(root));
+            if root
+                .is_some_and(|root| self.join_recovering_incident(anomaly, root, graph, seen, now))
+            {
                 continue;
             }
             let place = match role(anomaly) {
-                Role::Standalone => (anomaly.service.clone(), Some((anomaly.symptom, anomaly.object.clone()))),
-                // An alert stays with its first incident, so that another fault cannot close that incident while the alert fires.
-                Role::Fault if anomaly.alert_level().is_some() && self.is_in_open_incident(anomaly) => (anomaly.service.clone(), None),
+                Role::Standalone => (
+                    anomaly.service.clone(),
+                    Some((anomaly.symptom, anomaly.object.clone())),
+                ),
+                // An alert stays with its first incident, so that another fault cannot close that
+                // incident while the alert fires.
+                Role::Fault
+                    if anomaly.alert_level().is_some() && self.is_in_open_incident(anomaly) =>
+                {
+                    (anomaly.service.clone(), None)
+                }
                 Role::Fault => {
-                    // A complaint about a callee belongs to that callee's incident, when it has one.
-                    let through_peer = anomaly.peer.as_ref().and_then(|p| roots.get(p)).filter(|r| roots.values().any(|v| v == *r));
+                    // A complaint about a callee belongs to that callee's incident, when it has
+                    // one.
+                    let through_peer = anomaly
+                        .peer
+                        .as_ref()
+                        .and_then(|p| roots.get(p))
+                        .filter(|r| roots.values().any(|v| v == *r));
                     let own = roots.get(&anomaly.service);
-                    (through_peer.or(own).unwrap_or(&anomaly.service).clone(), None)
+                    (
+                        through_peer.or(own).unwrap_or(&anomaly.service).clone(),
+                        None,
+                    )
                 }
                 Role::Context => continue,
             };
@@ -226,20 +276,29 @@ impl Correlator {
             self.apply_group(root, subject, group, graph, facts, seen, now, &mut events);
         }
         self.resolve_quiet(graph, facts, now, &mut events);
-        self.waiting.retain(|service, _| roots.values().any(|r| r == service));
+        self.waiting
+            .retain(|service, _| roots.values().any(|r| r == service));
         match self.settings.agent {
-            Some(agent) => events.into_iter().filter(|e| e.incident().agent == agent).collect(),
+            Some(agent) => events
+                .into_iter()
+                .filter(|e| e.incident().agent == agent)
+                .collect(),
             None => events,
         }
     }
 
     /// True when the open incident of its service has the same anomaly.
     fn is_in_open_incident(&self, anomaly: &Anomaly) -> bool {
-        let of_service = self.open.iter().find(|o| o.subject.is_none() && o.incident.service == anomaly.service);
+        let of_service = self
+            .open
+            .iter()
+            .find(|o| o.subject.is_none() && o.incident.service == anomaly.service);
         of_service.is_some_and(|o| o.members.contains_key(&key(anomaly)))
     }
 
-    /// Adds an anomaly to the incident of a cause that has just recovered, and returns true if it did. Callers recover later than the cause, so their anomalies may open a separate incident only after the quiet period.
+    /// Adds an anomaly to the incident of a cause that has just recovered, and returns true if it
+    /// did. Callers recover later than the cause, so their anomalies may open a separate incident
+    /// only after the quiet period.
     fn join_recovering_incident(
         &mut self,
         anomaly: &Anomaly,
@@ -248,7 +307,11 @@ impl Correlator {
         seen: Timestamp,
         now: Timestamp,
     ) -> bool {
-        if self.open.iter().any(|o| o.subject.is_none() && &o.incident.service == root) {
+        if self
+            .open
+            .iter()
+            .any(|o| o.subject.is_none() && &o.incident.service == root)
+        {
             return false;
         }
         let settings = &self.settings;
@@ -266,7 +329,8 @@ impl Correlator {
         true
     }
 
-    /// Moves an open incident to a deeper root if one was found, or merges it into that root's incident.
+    /// Moves an open incident to a deeper root if one was found, or merges it into that root's
+    /// incident.
     fn update_roots(
         &mut self,
         roots: &mut BTreeMap<ServiceId, ServiceId>,
@@ -278,34 +342,54 @@ impl Correlator {
         while i < self.open.len() {
             let open = &self.open[i];
             let service = open.incident.service.clone();
-            let deeper = (open.subject.is_none()).then(|| roots.get(&service).filter(|r| **r != service).cloned()).flatten();
+            let deeper = (open.subject.is_none())
+                .then(|| roots.get(&service).filter(|r| **r != service).cloned())
+                .flatten();
             let Some(deeper) = deeper else {
                 i += 1;
                 continue;
             };
-            // A fault that began well after the incident is not its cause and gets a separate incident.
+            // A fault that began well after the incident is not its cause and gets a separate
+            // incident.
             let about = |a: &&Anomaly| a.service == deeper || a.peer.as_ref() == Some(&deeper);
-            let began = anomalies.iter().filter(|a| role(a) == Role::Fault).filter(about).map(|a| a.onset).min();
+            let began = anomalies
+                .iter()
+                .filter(|a| role(a) == Role::Fault)
+                .filter(about)
+                .map(|a| a.onset)
+                .min();
             // A node's rule may wait longer than those of the workloads that it took down.
             let is_node = is_node(&deeper);
-            if !is_node && began.is_some_and(|began| began.since_ms(open.incident.onset) > self.later_ms) {
+            if !is_node
+                && began.is_some_and(|began| began.since_ms(open.incident.onset) > self.later_ms)
+            {
                 i += 1;
                 continue;
             }
-            let young = is_node || now.since_ms(open.incident.opened_at) <= self.settings.dedup_window_ms;
+            let young =
+                is_node || now.since_ms(open.incident.opened_at) <= self.settings.dedup_window_ms;
             if !young {
                 // An old incident keeps its root and its anomalies.
-                for root in roots.iter_mut().filter(|(from, _)| **from == service).map(|(_, root)| root) {
+                for root in roots
+                    .iter_mut()
+                    .filter(|(from, _)| **from == service)
+                    .map(|(_, root)| root)
+                {
                     root.clone_from(&service);
                 }
                 i += 1;
                 continue;
             }
-            if let Some(target) = self.open.iter().position(|o| o.subject.is_none() && o.incident.service == deeper) {
+            if let Some(target) = self
+                .open
+                .iter()
+                .position(|o| o.subject.is_none() && o.incident.service == deeper)
+            {
                 let mut merged = self.open.remove(i);
                 let target = if target > i { target - 1 } else { target };
                 let into = &mut self.open[target];
-                into.incident.severity = into.incident.severity.more_severe(merged.incident.severity);
+                into.incident.severity =
+                    into.incident.severity.more_severe(merged.incident.severity);
                 into.members.append(&mut merged.members);
                 merged.incident.status = IncidentStatus::Resolved;
                 merged.incident.updated_at = now;
@@ -318,7 +402,10 @@ impl Correlator {
         }
     }
 
-    #[expect(clippy::too_many_arguments, reason = "a step of `ingest`, its only caller")]
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "a step of `ingest`, its only caller"
+    )]
     fn apply_group(
         &mut self,
         root: ServiceId,
@@ -330,7 +417,11 @@ impl Correlator {
         now: Timestamp,
         events: &mut Vec<IncidentEvent>,
     ) {
-        if let Some(open) = self.open.iter_mut().find(|o| o.incident.service == root && o.subject == subject) {
+        if let Some(open) = self
+            .open
+            .iter_mut()
+            .find(|o| o.incident.service == root && o.subject == subject)
+        {
             (open.last_active, open.root_seen) = (now, seen);
             open.drop_resolved(&group);
             let has_new = open.add(group);
@@ -348,11 +439,21 @@ impl Correlator {
         let root_symptom = root_symptom(&root, &group);
         let print = fingerprint(&root, root_symptom, subject.as_ref());
         if self.open.len() >= self.settings.max_incidents
-            || self.open.iter().filter(|o| o.incident.service == root).count() >= self.settings.max_incidents_per_service
+            || self
+                .open
+                .iter()
+                .filter(|o| o.incident.service == root)
+                .count()
+                >= self.settings.max_incidents_per_service
         {
             self.suppressed += 1;
             // During a storm, add the anomalies to an incident that is already open.
-            if let Some(open) = self.open.iter_mut().filter(|o| o.incident.service == root).min_by_key(|o| o.subject.is_some()) {
+            if let Some(open) = self
+                .open
+                .iter_mut()
+                .filter(|o| o.incident.service == root)
+                .min_by_key(|o| o.subject.is_some())
+            {
                 open.add(group);
             }
             return;
@@ -369,7 +470,10 @@ impl Correlator {
                 open
             }
             None => {
-                let id = IncidentId(format!("{}-{}-{}", self.settings.id_prefix, self.cluster, self.next));
+                let id = IncidentId(format!(
+                    "{}-{}-{}",
+                    self.settings.id_prefix, self.cluster, self.next
+                ));
                 self.next += 1;
                 TrackedIncident::new(id, root, subject, root_symptom, print, now)
             }
@@ -382,37 +486,69 @@ impl Correlator {
         self.open.push(open);
     }
 
-    /// Returns true if opening an incident should wait because only callers show anomalies. The callee may report in the next window, or may have recovered from a restart by then. Anomalies that are retained but no longer observed open no incident.
-    fn should_wait_for_callee(&mut self, root: &ServiceId, group: &[Anomaly], seen: Timestamp, now: Timestamp) -> bool {
-        if group.iter().any(|a| role(a) == Role::Fault && !is_about_peer(a.symptom)) {
+    /// Returns true if opening an incident should wait because only callers show anomalies. The
+    /// callee may report in the next window, or may have recovered from a restart by then.
+    /// Anomalies that are retained but no longer observed open no incident.
+    fn should_wait_for_callee(
+        &mut self,
+        root: &ServiceId,
+        group: &[Anomaly],
+        seen: Timestamp,
+        now: Timestamp,
+    ) -> bool {
+        if group
+            .iter()
+            .any(|a| role(a) == Role::Fault && !is_about_peer(a.symptom))
+        {
             return false;
         }
         let since = *self.waiting.entry(root.clone()).or_insert(now);
-        let is_current = group.iter().any(|a| seen.since_ms(a.last_seen) < self.settings.settle_ms);
+        let is_current = group
+            .iter()
+            .any(|a| seen.since_ms(a.last_seen) < self.settings.settle_ms);
         now.since_ms(since) < self.settings.settle_ms || !is_current
     }
 
-    /// Adds each context anomaly to the incident of its service, or else to the nearest one within `group_hops`. Context never opens an incident or keeps one open.
-    fn join_context(&mut self, anomalies: &[Anomaly], graph: &ServiceGraph, groups: &mut BTreeMap<GroupKey, Vec<Anomaly>>) {
+    /// Adds each context anomaly to the incident of its service, or else to the nearest one within
+    /// `group_hops`. Context never opens an incident or keeps one open.
+    fn join_context(
+        &mut self,
+        anomalies: &[Anomaly],
+        graph: &ServiceGraph,
+        groups: &mut BTreeMap<GroupKey, Vec<Anomaly>>,
+    ) {
         let hops = self.settings.group_hops;
         let distance = |root: &ServiceId, shows: bool, service: &ServiceId| {
-            if shows { Some(0) } else { graph.distance(root, service).filter(|d| *d <= hops) }
+            if shows {
+                Some(0)
+            } else {
+                graph.distance(root, service).filter(|d| *d <= hops)
+            }
         };
         let mut joined: Vec<(GroupKey, Anomaly)> = Vec::new();
         for anomaly in anomalies.iter().filter(|a| role(a) == Role::Context) {
-            let near = groups.iter().filter(|(place, _)| place.1.is_none()).filter_map(|(place, group)| {
-                let shows = group.iter().any(|a| a.service == anomaly.service);
-                Some((distance(&place.0, shows, &anomaly.service)?, place))
-            });
+            let near = groups
+                .iter()
+                .filter(|(place, _)| place.1.is_none())
+                .filter_map(|(place, group)| {
+                    let shows = group.iter().any(|a| a.service == anomaly.service);
+                    Some((distance(&place.0, shows, &anomaly.service)?, place))
+                });
             if let Some((_, place)) = near.min() {
                 joined.push((place.clone(), anomaly.clone()));
                 continue;
             }
-            let open = self.open.iter_mut().filter(|o| o.subject.is_none()).filter_map(|o| {
-                let shows = o.incident.services.contains(&anomaly.service);
-                Some((distance(&o.incident.service, shows, &anomaly.service)?, o))
-            });
-            if let Some((_, open)) = open.min_by_key(|(distance, o)| (*distance, o.incident.opened_at)) {
+            let open = self
+                .open
+                .iter_mut()
+                .filter(|o| o.subject.is_none())
+                .filter_map(|o| {
+                    let shows = o.incident.services.contains(&anomaly.service);
+                    Some((distance(&o.incident.service, shows, &anomaly.service)?, o))
+                });
+            if let Some((_, open)) =
+                open.min_by_key(|(distance, o)| (*distance, o.incident.opened_at))
+            {
                 open.add(vec![anomaly.clone()]);
             }
         }
@@ -422,10 +558,17 @@ impl Correlator {
     }
 
     /// Resolves quiet incidents and removes old resolved ones.
-    fn resolve_quiet(&mut self, graph: &ServiceGraph, facts: Option<&ClusterFacts>, now: Timestamp, events: &mut Vec<IncidentEvent>) {
+    fn resolve_quiet(
+        &mut self,
+        graph: &ServiceGraph,
+        facts: Option<&ClusterFacts>,
+        now: Timestamp,
+        events: &mut Vec<IncidentEvent>,
+    ) {
         let quiet_ms = self.settings.quiet_ms;
-        let (quiet, loud): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.open).into_iter().partition(|o| now.since_ms(o.last_active) >= quiet_ms);
+        let (quiet, loud): (Vec<_>, Vec<_>) = std::mem::take(&mut self.open)
+            .into_iter()
+            .partition(|o| now.since_ms(o.last_active) >= quiet_ms);
         self.open = loud;
         for mut open in quiet {
             open.refresh(graph, facts);
@@ -435,7 +578,9 @@ impl Correlator {
             self.resolved.push_back(open);
         }
         while self.resolved.len() > RESOLVED_MAX
-            || self.resolved.front().is_some_and(|o| now.since_ms(o.incident.updated_at) > self.settings.dedup_window_ms)
+            || self.resolved.front().is_some_and(|o| {
+                now.since_ms(o.incident.updated_at) > self.settings.dedup_window_ms
+            })
         {
             self.resolved.pop_front();
         }
@@ -443,7 +588,14 @@ impl Correlator {
 }
 
 impl TrackedIncident {
-    fn new(id: IncidentId, root: ServiceId, subject: Subject, root_symptom: Symptom, fingerprint: String, now: Timestamp) -> Self {
+    fn new(
+        id: IncidentId,
+        root: ServiceId,
+        subject: Subject,
+        root_symptom: Symptom,
+        fingerprint: String,
+        now: Timestamp,
+    ) -> Self {
         let incident = Incident {
             id,
             agent: agent(root_symptom),
@@ -458,13 +610,22 @@ impl TrackedIncident {
             anomalies: Vec::new(),
             subgraph: Vec::new(),
         };
-        Self { incident, subject, root_symptom, members: BTreeMap::new(), last_active: now, root_seen: now, reported: now }
+        Self {
+            incident,
+            subject,
+            root_symptom,
+            members: BTreeMap::new(),
+            last_active: now,
+            root_seen: now,
+            reported: now,
+        }
     }
 
     /// Removes alerts that no longer fire. Measured anomalies are kept.
     fn drop_resolved(&mut self, reported: &[Anomaly]) {
         let reported: BTreeSet<Key> = reported.iter().map(key).collect();
-        self.members.retain(|key, anomaly| anomaly.alert_level().is_none() || reported.contains(key));
+        self.members
+            .retain(|key, anomaly| anomaly.alert_level().is_none() || reported.contains(key));
     }
 
     /// Adds or updates anomalies. Returns true if one of them is new.
@@ -488,7 +649,8 @@ impl TrackedIncident {
         has_new
     }
 
-    /// Rebuilds the incident from its anomalies. Returns true if its services, root or severity changed.
+    /// Rebuilds the incident from its anomalies. Returns true if its services, root or severity
+    /// changed.
     fn refresh(&mut self, graph: &ServiceGraph, facts: Option<&ClusterFacts>) -> bool {
         let mut anomalies: Vec<Anomaly> = self.members.values().cloned().collect();
         anomalies.sort_by_key(|a| (a.onset, key(a)));
@@ -501,7 +663,11 @@ impl TrackedIncident {
             }
         }
         let symptoms: BTreeSet<Symptom> = anomalies.iter().map(|a| a.symptom).collect();
-        let degraded: BTreeSet<&ServiceId> = anomalies.iter().filter(|a| has_impact(a.symptom)).map(|a| &a.service).collect();
+        let degraded: BTreeSet<&ServiceId> = anomalies
+            .iter()
+            .filter(|a| has_impact(a.symptom))
+            .map(|a| &a.service)
+            .collect();
         let graded = match &self.subject {
             // The severity of a standalone risk does not depend on other faults of its service.
             Some((symptom, _)) => {
@@ -513,27 +679,40 @@ impl TrackedIncident {
             }
             None => {
                 let symptoms: Vec<Symptom> = symptoms.into_iter().collect();
-                // If there are only alerts and the service is unknown, the alerts' own severity decides.
+                // If there are only alerts and the service is unknown, the alerts' own severity
+                // decides.
                 let plain = ServiceFacts::default();
                 let known = facts.and_then(|f| f.services.get(&root));
                 let has_only_alerts = anomalies.iter().all(|a| a.alert_level().is_some());
-                severity(&symptoms, degraded.len(), known.or_else(|| has_only_alerts.then_some(&plain)))
+                severity(
+                    &symptoms,
+                    degraded.len(),
+                    known.or_else(|| has_only_alerts.then_some(&plain)),
+                )
             }
         };
         let reported = anomalies.iter().filter_map(Anomaly::alert_level).max();
-        let severity = reported.map_or(graded, |level| graded.more_severe(level.severity())).more_severe(incident.severity);
+        let severity = reported
+            .map_or(graded, |level| graded.more_severe(level.severity()))
+            .more_severe(incident.severity);
         let moved = incident.services.first() != Some(&root);
         if moved {
             self.root_symptom = root_symptom(&root, &anomalies);
             incident.agent = agent(self.root_symptom);
             incident.fingerprint = fingerprint(&root, self.root_symptom, self.subject.as_ref());
         }
-        let changed = moved || incident.services.len() != services.len() || incident.severity != severity;
+        let changed =
+            moved || incident.services.len() != services.len() || incident.severity != severity;
         if changed || incident.subgraph.is_empty() {
             incident.subgraph = graph.calls_around(&services);
             incident.subgraph.truncate(SUBGRAPH_MAX);
         }
-        incident.onset = anomalies.iter().map(|a| a.onset).min().unwrap_or(incident.onset).min(incident.opened_at);
+        incident.onset = anomalies
+            .iter()
+            .map(|a| a.onset)
+            .min()
+            .unwrap_or(incident.onset)
+            .min(incident.opened_at);
         incident.severity = severity;
         incident.services = services;
         incident.anomalies = anomalies;
@@ -544,24 +723,45 @@ impl TrackedIncident {
     fn is_repeated_by(&self, root: &ServiceId, subject: &Subject, group: &[Anomaly]) -> bool {
         &self.incident.service == root
             && &self.subject == subject
-            && group.iter().any(|a| &a.service == root && a.symptom == self.root_symptom)
+            && group
+                .iter()
+                .any(|a| &a.service == root && a.symptom == self.root_symptom)
     }
 }
 
 fn key(anomaly: &Anomaly) -> Key {
     // The key of an alert must not change when the alert is attributed to a node.
-    let peer = anomaly.peer.clone().filter(|_| anomaly.alert_level().is_none());
-    (anomaly.service.clone(), anomaly.symptom, peer, anomaly.object.clone())
+    let peer = anomaly
+        .peer
+        .clone()
+        .filter(|_| anomaly.alert_level().is_none());
+    (
+        anomaly.service.clone(),
+        anomaly.symptom,
+        peer,
+        anomaly.object.clone(),
+    )
 }
 
 /// Returns the most specific symptom of the root, or of its callers if the root shows none.
 fn root_symptom(root: &ServiceId, anomalies: &[Anomaly]) -> Symptom {
-    let most_specific =
-        |own: bool| anomalies.iter().filter(|a| !own || &a.service == root).min_by_key(|a| (rank(a.symptom), a.onset)).map(|a| a.symptom);
-    most_specific(true).or_else(|| most_specific(false)).unwrap_or(Symptom::JointlyUnusual)
+    let most_specific = |own: bool| {
+        anomalies
+            .iter()
+            .filter(|a| !own || &a.service == root)
+            .min_by_key(|a| (rank(a.symptom), a.onset))
+            .map(|a| a.symptom)
+    };
+    most_specific(true)
+        .or_else(|| most_specific(false))
+        .unwrap_or(Symptom::JointlyUnusual)
 }
 
-fn fingerprint(root: &ServiceId, symptom: Symptom, subject: Option<&(Symptom, Option<String>)>) -> String {
+fn fingerprint(
+    root: &ServiceId,
+    symptom: Symptom,
+    subject: Option<&(Symptom, Option<String>)>,
+) -> String {
     match subject.and_then(|(_, object)| object.as_deref()) {
         Some(object) => format!("{root}|{}|{object}", name(symptom)),
         None => format!("{root}|{}", name(symptom)),

@@ -1,8 +1,10 @@
 //! Groups the current anomalies into one incident per cause.
 //!
-//! Faults propagate from a callee to its callers (the premise of root-cause localisation on call graphs, such as M. Kim, R. Sumbaly,
-//! S. Shah, "Root cause detection in a service-oriented architecture", SIGMETRICS 2013): every service that shows symptoms is
-//! followed along its dependencies to the last one that explains it, and all paths that end at the same service form one incident.
+//! Faults propagate from a callee to its callers (the premise of root-cause localisation on call
+//! graphs, such as M. Kim, R. Sumbaly, S. Shah, "Root cause detection in a service-oriented
+//! architecture", SIGMETRICS 2013): every service that shows symptoms is followed along its
+//! dependencies to the last one that explains it, and all paths that end at the same service form
+//! one incident.
 
 mod blame;
 mod correlator;

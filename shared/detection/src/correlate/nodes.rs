@@ -1,4 +1,5 @@
-//! Makes a failed node the root of its workloads' incidents, even if those workloads call each other.
+//! Makes a failed node the root of its workloads' incidents, even if those workloads call each
+//! other.
 
 use picket_core::anomaly::Anomaly;
 use picket_core::ids::ServiceId;
@@ -8,10 +9,16 @@ pub(super) fn is_node(id: &ServiceId) -> bool {
     id.kind() == Some("Node")
 }
 
-/// Makes each node the root of the workloads whose alerts name it. A node identified by its address points to the same node by name.
+/// Makes each node the root of the workloads whose alerts name it. A node identified by its address
+/// points to the same node by name.
 pub(super) fn assign_node_roots(anomalies: &[Anomaly], roots: &mut BTreeMap<ServiceId, ServiceId>) {
-    let taken_down = || anomalies.iter().filter_map(|a| Some((&a.service, a.peer.as_ref().filter(|peer| is_node(peer))?)));
-    let (nodes, workloads): (Vec<_>, Vec<_>) = taken_down().partition(|(service, _)| is_node(service));
+    let taken_down = || {
+        anomalies
+            .iter()
+            .filter_map(|a| Some((&a.service, a.peer.as_ref().filter(|peer| is_node(peer))?)))
+    };
+    let (nodes, workloads): (Vec<_>, Vec<_>) =
+        taken_down().partition(|(service, _)| is_node(service));
     for (service, node) in nodes.into_iter().chain(workloads) {
         if let Some(root) = roots.get(node).cloned() {
             roots.insert(service.clone(), root);

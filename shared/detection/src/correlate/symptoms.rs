@@ -18,7 +18,8 @@ pub(super) enum Role {
 const STARVED_MS: i64 = 600_000;
 
 const fn is_starved(anomaly: &Anomaly) -> bool {
-    matches!(anomaly.detector, DetectorKind::Direct) && anomaly.last_seen.since_ms(anomaly.onset) >= STARVED_MS
+    matches!(anomaly.detector, DetectorKind::Direct)
+        && anomaly.last_seen.since_ms(anomaly.onset) >= STARVED_MS
 }
 
 pub(super) const fn role(anomaly: &Anomaly) -> Role {
@@ -31,7 +32,8 @@ pub(super) const fn role(anomaly: &Anomaly) -> Role {
         | Symptom::AlertsSilent => Role::Standalone,
         // An alert from the user's rules can always open an incident.
         _ if matches!(anomaly.detector, DetectorKind::Alert) => Role::Fault,
-        // A short CPU peak is normal load. A long one is starvation, which may show in no other signal.
+        // A short CPU peak is normal load. A long one is starvation, which may show in no other
+        // signal.
         Symptom::CpuHigh if is_starved(anomaly) => Role::Fault,
         Symptom::TrafficHigh
         | Symptom::TrafficLow
@@ -48,7 +50,10 @@ pub(super) const fn role(anomaly: &Anomaly) -> Role {
 
 /// Returns true for a symptom that describes calls to a callee.
 pub(super) const fn is_about_peer(symptom: Symptom) -> bool {
-    matches!(symptom, Symptom::DependencyLatencyHigh | Symptom::DependencyErrorsHigh)
+    matches!(
+        symptom,
+        Symptom::DependencyLatencyHigh | Symptom::DependencyErrorsHigh
+    )
 }
 
 /// Returns true for a symptom that a failing callee cannot cause in its callers.

@@ -3,7 +3,8 @@
 use picket_core::ids::ServiceId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of workloads per name. Two prove that a name is ambiguous. More are kept in case some are removed.
+/// Maximum number of workloads per name. Two prove that a name is ambiguous. More are kept in case
+/// some are removed.
 const SHARED_MAX: usize = 100;
 
 /// The result of looking up a name.
@@ -65,7 +66,13 @@ impl Index {
 
     /// Looks up a name in one namespace.
     pub(super) fn within(&self, namespace: &str, name: &str) -> Lookup<'_> {
-        Lookup::of(self.owners.get(name).into_iter().flatten().filter(|owner| owner.namespace == namespace))
+        Lookup::of(
+            self.owners
+                .get(name)
+                .into_iter()
+                .flatten()
+                .filter(|owner| owner.namespace == namespace),
+        )
     }
 
     /// Looks up a name in the whole cluster.
@@ -75,6 +82,10 @@ impl Index {
 
     /// Looks up a name in `namespace`, or in the whole cluster if `namespace` is empty.
     pub(super) fn find(&self, namespace: &str, name: &str) -> Lookup<'_> {
-        if namespace.is_empty() { self.anywhere(name) } else { self.within(namespace, name) }
+        if namespace.is_empty() {
+            self.anywhere(name)
+        } else {
+            self.within(namespace, name)
+        }
     }
 }

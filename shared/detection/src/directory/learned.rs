@@ -26,7 +26,9 @@ impl LearnedNames {
             }
             self.owners.insert(name.to_owned(), BTreeMap::new());
         }
-        let Some(owners) = self.owners.get_mut(name) else { return };
+        let Some(owners) = self.owners.get_mut(name) else {
+            return;
+        };
         if let Some(last) = owners.get_mut(owner) {
             *last = at.max(*last);
         } else if owners.len() < OWNERS_MAX {
@@ -43,10 +45,19 @@ impl LearnedNames {
 
     /// Looks up a name in `namespace`, or in the whole cluster if `namespace` is empty.
     pub(super) fn find(&self, namespace: &str, name: &str) -> Lookup<'_> {
-        let owners =
-            || self.owners.get(name).into_iter().flatten().filter(|(owner, _)| namespace.is_empty() || owner.namespace == namespace);
-        let Some(newest) = owners().map(|(_, last)| *last).max() else { return Lookup::NotFound };
-        let mut using = owners().filter(|(_, last)| newest.since_ms(**last) < NAME_EXPIRY_MS).map(|(owner, _)| owner);
+        let owners = || {
+            self.owners
+                .get(name)
+                .into_iter()
+                .flatten()
+                .filter(|(owner, _)| namespace.is_empty() || owner.namespace == namespace)
+        };
+        let Some(newest) = owners().map(|(_, last)| *last).max() else {
+            return Lookup::NotFound;
+        };
+        let mut using = owners()
+            .filter(|(_, last)| newest.since_ms(**last) < NAME_EXPIRY_MS)
+            .map(|(owner, _)| owner);
         match (using.next(), using.next()) {
             (Some(one), None) => Lookup::Unique(one),
             _ => Lookup::Ambiguous,

@@ -1,4 +1,5 @@
-//! Attributes signals to workloads. Senders identify the same program in many ways, and the directory resolves all of them.
+//! Attributes signals to workloads. Senders identify the same program in many ways, and the
+//! directory resolves all of them.
 
 mod index;
 mod learned;
@@ -64,16 +65,24 @@ impl Directory {
     fn update_indexes(&mut self, names: &WorkloadNames, change: fn(&mut Index, &str, &ServiceId)) {
         let workload = &names.workload;
         change(&mut self.names, name_without_kind(workload), workload);
-        names.aliases.iter().for_each(|alias| change(&mut self.aliases, alias, workload));
+        names
+            .aliases
+            .iter()
+            .for_each(|alias| change(&mut self.aliases, alias, workload));
         for (name, pod) in &names.pods {
             change(&mut self.pods, name, workload);
             change(&mut self.uids, &pod.uid, workload);
-            pod.ips.iter().for_each(|ip| change(&mut self.addresses, ip, workload));
-            pod.containers.iter().for_each(|id| change(&mut self.containers, id, workload));
+            pod.ips
+                .iter()
+                .for_each(|ip| change(&mut self.addresses, ip, workload));
+            pod.containers
+                .iter()
+                .for_each(|id| change(&mut self.containers, id, workload));
         }
     }
 
-    /// Returns true if no workload is known, because the observer has not reported yet or does not watch Kubernetes.
+    /// Returns true if no workload is known, because the observer has not reported yet or does not
+    /// watch Kubernetes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.known.is_empty()
@@ -83,17 +92,26 @@ impl Directory {
         self.known.contains_key(workload)
     }
 
-    /// Returns the workload of a resource. Pod identifiers take precedence over the reported service name.
+    /// Returns the workload of a resource. Pod identifiers take precedence over the reported
+    /// service name.
     ///
     /// # Errors
     /// Returns the reason if no workload can be identified.
     pub fn resolve(&self, resource: &Resource) -> Result<ServiceId, Unattributed> {
-        self.owner(resource).map_or_else(|| self.by_name(resource), Ok)
+        self.owner(resource)
+            .map_or_else(|| self.by_name(resource), Ok)
     }
 
-    /// Like [`Self::resolve`], but also learns the pod's service name, so that later signals without a pod can be attributed.
-    pub(crate) fn attribute(&mut self, resource: &Resource, at: Timestamp) -> Result<ServiceId, Unattributed> {
-        let Some(owner) = self.owner(resource) else { return self.by_name(resource) };
+    /// Like [`Self::resolve`], but also learns the pod's service name, so that later signals
+    /// without a pod can be attributed.
+    pub(crate) fn attribute(
+        &mut self,
+        resource: &Resource,
+        at: Timestamp,
+    ) -> Result<ServiceId, Unattributed> {
+        let Some(owner) = self.owner(resource) else {
+            return self.by_name(resource);
+        };
         let name = &resource.service.name;
         if !name.is_empty() && name_without_kind(&owner) != name {
             self.learned.record(name, &owner, at);
@@ -111,7 +129,9 @@ impl Directory {
             };
         }
         match &resource.pod {
-            Some(pod) if self.is_empty() => Ok(owners::of_pod(&named.cluster, &named.namespace, pod)),
+            Some(pod) if self.is_empty() => {
+                Ok(owners::of_pod(&named.cluster, &named.namespace, pod))
+            }
             Some(_) => Err(Unattributed::UnknownPod),
             None if resource.node.is_some() => Err(Unattributed::Node),
             None => Err(Unattributed::Nameless),
@@ -123,18 +143,34 @@ impl Directory {
         if let Some(workload) = self.of_pod(resource) {
             return Some(workload.clone());
         }
-        let (cluster, namespace) = (&resource.service.cluster, resource.service.namespace.as_str());
+        let (cluster, namespace) = (
+            &resource.service.cluster,
+            resource.service.namespace.as_str(),
+        );
         if let Some(owner) = owners::named(resource) {
             // A ReplicaSet or a Job may have an owner of another kind.
-            let above = (!self.known.contains_key(&owner)).then(|| self.names.within(namespace, name_without_kind(&owner)).one()).flatten();
+            let above = (!self.known.contains_key(&owner))
+                .then(|| {
+                    self.names
+                        .within(namespace, name_without_kind(&owner))
+                        .one()
+                })
+                .flatten();
             return Some(above.cloned().unwrap_or(owner));
         }
         // The observer has not reported this pod yet.
-        let guessed = owners::of_pod(cluster, namespace, resource.pod.as_ref().filter(|_| !self.is_empty())?);
+        let guessed = owners::of_pod(
+            cluster,
+            namespace,
+            resource.pod.as_ref().filter(|_| !self.is_empty())?,
+        );
         if self.known.contains_key(&guessed) {
             Some(guessed)
         } else {
-            self.names.within(namespace, name_without_kind(&guessed)).one().cloned()
+            self.names
+                .within(namespace, name_without_kind(&guessed))
+                .one()
+                .cloned()
         }
     }
 
@@ -144,11 +180,26 @@ impl Directory {
         }
         let attribute = |key: &str| resource.attributes.get(key).map(String::as_str);
         let uid = attribute("k8s.pod.uid").and_then(|uid| self.uids.anywhere(uid).one());
-        let pod = || self.pods.find(&resource.service.namespace, resource.pod.as_deref()?).one();
-        let container = || self.containers.anywhere(without_runtime(attribute("container.id")?)).one();
+        let pod = || {
+            self.pods
+                .find(&resource.service.namespace, resource.pod.as_deref()?)
+                .one()
+        };
+        let container = || {
+            self.containers
+                .anywhere(without_runtime(attribute("container.id")?))
+                .one()
+        };
         // Node.js reports the pod name as the host name.
-        let host = || self.pods.anywhere(attribute("host.name").filter(|_| resource.pod.is_none())?).one();
-        uid.or_else(pod).or_else(|| self.of_address(resource)).or_else(container).or_else(host)
+        let host = || {
+            self.pods
+                .anywhere(attribute("host.name").filter(|_| resource.pod.is_none())?)
+                .one()
+        };
+        uid.or_else(pod)
+            .or_else(|| self.of_address(resource))
+            .or_else(container)
+            .or_else(host)
     }
 
     /// Finds the workload from the pod's IP address or the scrape target.
@@ -166,16 +217,27 @@ impl Directory {
         }
         let name = named.name.as_str();
         let of = |namespace: &str| {
-            self.names.find(namespace, name).or(|| self.aliases.find(namespace, name)).or(|| self.learned.find(namespace, name))
+            self.names
+                .find(namespace, name)
+                .or(|| self.aliases.find(namespace, name))
+                .or(|| self.learned.find(namespace, name))
         };
-        // A program may report a namespace that does not exist in the cluster. Search all namespaces then.
+        // A program may report a namespace that does not exist in the cluster. Search all
+        // namespaces then.
         let made_up = !self.is_empty() && !self.has_namespace(&named.cluster, &named.namespace);
         of(&named.namespace).or(|| if made_up { of("") } else { Lookup::NotFound })
     }
 
     fn has_namespace(&self, cluster: &ClusterName, namespace: &str) -> bool {
-        let first = ServiceId { cluster: cluster.clone(), namespace: namespace.to_owned(), name: String::new() };
-        self.known.range(first..).next().is_some_and(|(id, _)| id.namespace == namespace && &id.cluster == cluster)
+        let first = ServiceId {
+            cluster: cluster.clone(),
+            namespace: namespace.to_owned(),
+            name: String::new(),
+        };
+        self.known
+            .range(first..)
+            .next()
+            .is_some_and(|(id, _)| id.namespace == namespace && &id.cluster == cluster)
     }
 
     /// Resolves a host or service name as `caller` would.
@@ -185,8 +247,14 @@ impl Directory {
             return Some(pod);
         }
         let find = |namespace: &str, name: &str| {
-            let known = namespace == caller.namespace || self.has_namespace(&caller.cluster, namespace);
-            known.then(|| self.find(&ServiceId::new(caller.cluster.clone(), namespace, name)).one()).flatten()
+            let known =
+                namespace == caller.namespace || self.has_namespace(&caller.cluster, namespace);
+            known
+                .then(|| {
+                    self.find(&ServiceId::new(caller.cluster.clone(), namespace, name))
+                        .one()
+                })
+                .flatten()
         };
         let mut labels = host.split('.');
         let name = labels.next().filter(|name| !name.is_empty())?;
@@ -202,7 +270,10 @@ impl Directory {
 
 /// A workload's name without its kind.
 fn name_without_kind(workload: &ServiceId) -> &str {
-    workload.name.split_once('/').map_or(workload.name.as_str(), |(_, name)| name)
+    workload
+        .name
+        .split_once('/')
+        .map_or(workload.name.as_str(), |(_, name)| name)
 }
 
 fn without_runtime(id: &str) -> &str {

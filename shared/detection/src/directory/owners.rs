@@ -1,8 +1,8 @@
 //! Derives the workload of a resource from its attributes or from generated names.
 //!
-//! Kubernetes derives the names of pods from those of their owners: `NAME-HASH-xxxxx` for a Deployment, `NAME-0` for a `StatefulSet`,
-//! `NAME-MINUTES-xxxxx` for a `CronJob`, `NAME-xxxxx` for a `DaemonSet`. Generated parts have no vowels, which distinguishes them from
-//! words.
+//! Kubernetes derives the names of pods from those of their owners: `NAME-HASH-xxxxx` for a
+//! Deployment, `NAME-0` for a `StatefulSet`, `NAME-MINUTES-xxxxx` for a `CronJob`, `NAME-xxxxx` for
+//! a `DaemonSet`. Generated parts have no vowels, which distinguishes them from words.
 
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::Resource;
@@ -23,19 +23,36 @@ const MINUTES: usize = 8;
 /// Returns the owner that the attributes of a resource name.
 pub(super) fn named(resource: &Resource) -> Option<ServiceId> {
     let attribute = |key: &str| resource.attributes.get(key).filter(|name| !name.is_empty());
-    let (cluster, namespace) = (&resource.service.cluster, resource.service.namespace.as_str());
-    if let Some((name, kind)) = OWNERS.iter().find_map(|(key, kind)| Some((attribute(key)?, *kind))) {
-        return Some(if kind == "Job" { of_job(cluster, namespace, name) } else { id(cluster, namespace, kind, name) });
+    let (cluster, namespace) = (
+        &resource.service.cluster,
+        resource.service.namespace.as_str(),
+    );
+    if let Some((name, kind)) = OWNERS
+        .iter()
+        .find_map(|(key, kind)| Some((attribute(key)?, *kind)))
+    {
+        return Some(if kind == "Job" {
+            of_job(cluster, namespace, name)
+        } else {
+            id(cluster, namespace, kind, name)
+        });
     }
     attribute("k8s.replicaset.name").map(|name| of_replica_set(cluster, namespace, name))
 }
 
-/// Returns the hash of a pod's template, which distinguishes the revisions of a Deployment. It is part of the names of the pod and of its
-/// `ReplicaSet`.
+/// Returns the hash of a pod's template, which distinguishes the revisions of a Deployment. It is
+/// part of the names of the pod and of its `ReplicaSet`.
 pub(crate) fn template_of(resource: &Resource) -> Option<&str> {
     let set = match resource.attributes.get("k8s.replicaset.name") {
         Some(set) => set.as_str(),
-        None => resource.pod.as_deref()?.rsplit_once('-').filter(|(_, last)| last.len() == SUFFIX && generated(last))?.0,
+        None => {
+            resource
+                .pod
+                .as_deref()?
+                .rsplit_once('-')
+                .filter(|(_, last)| last.len() == SUFFIX && generated(last))?
+                .0
+        }
     };
     template_of_set(set)
 }
@@ -48,7 +65,9 @@ pub(crate) fn template_of_set(set: &str) -> Option<&str> {
 
 /// Returns the workload of a pod, derived from the pod's name.
 pub(super) fn of_pod(cluster: &ClusterName, namespace: &str, pod: &str) -> ServiceId {
-    let Some((rest, last)) = pod.rsplit_once('-').filter(|(rest, _)| !rest.is_empty()) else { return id(cluster, namespace, "Pod", pod) };
+    let Some((rest, last)) = pod.rsplit_once('-').filter(|(rest, _)| !rest.is_empty()) else {
+        return id(cluster, namespace, "Pod", pod);
+    };
     if (1..SUFFIX).contains(&last.len()) && digits(last) {
         return id(cluster, namespace, "StatefulSet", rest);
     }
@@ -56,22 +75,30 @@ pub(super) fn of_pod(cluster: &ClusterName, namespace: &str, pod: &str) -> Servi
         return id(cluster, namespace, "Pod", pod);
     }
     match rest.rsplit_once('-') {
-        Some((_, minutes)) if minutes.len() == MINUTES && digits(minutes) => of_job(cluster, namespace, rest),
-        Some((workload, hash)) if is_template_hash(hash) => id(cluster, namespace, "Deployment", workload),
+        Some((_, minutes)) if minutes.len() == MINUTES && digits(minutes) => {
+            of_job(cluster, namespace, rest)
+        }
+        Some((workload, hash)) if is_template_hash(hash) => {
+            id(cluster, namespace, "Deployment", workload)
+        }
         _ => id(cluster, namespace, "DaemonSet", rest),
     }
 }
 
 fn of_job(cluster: &ClusterName, namespace: &str, job: &str) -> ServiceId {
     match job.rsplit_once('-') {
-        Some((cron, minutes)) if minutes.len() == MINUTES && digits(minutes) => id(cluster, namespace, "CronJob", cron),
+        Some((cron, minutes)) if minutes.len() == MINUTES && digits(minutes) => {
+            id(cluster, namespace, "CronJob", cron)
+        }
         _ => id(cluster, namespace, "Job", job),
     }
 }
 
 fn of_replica_set(cluster: &ClusterName, namespace: &str, name: &str) -> ServiceId {
     match name.rsplit_once('-') {
-        Some((workload, hash)) if is_template_hash(hash) => id(cluster, namespace, "Deployment", workload),
+        Some((workload, hash)) if is_template_hash(hash) => {
+            id(cluster, namespace, "Deployment", workload)
+        }
         _ => id(cluster, namespace, "ReplicaSet", name),
     }
 }
@@ -85,7 +112,8 @@ fn is_template_hash(text: &str) -> bool {
 }
 
 fn generated(text: &str) -> bool {
-    text.bytes().all(|b| b.is_ascii_digit() || (b.is_ascii_lowercase() && !b"aeiou".contains(&b)))
+    text.bytes()
+        .all(|b| b.is_ascii_digit() || (b.is_ascii_lowercase() && !b"aeiou".contains(&b)))
 }
 
 fn digits(text: &str) -> bool {
@@ -98,7 +126,10 @@ mod tests {
 
     #[test]
     fn pods_of_one_revision_share_a_template() {
-        let of_pod = |pod: &str| Resource { pod: Some(pod.to_owned()), ..Resource::default() };
+        let of_pod = |pod: &str| Resource {
+            pod: Some(pod.to_owned()),
+            ..Resource::default()
+        };
         for (pod, template) in [
             ("web-7d4b9c6f5-x2x9k", Some("7d4b9c6f5")),
             ("db-0", None),
@@ -110,7 +141,9 @@ mod tests {
             assert_eq!(template_of(&of_pod(pod)), template, "{pod}");
         }
         let mut named = of_pod("web-0");
-        named.attributes.insert("k8s.replicaset.name".to_owned(), "web-786b94f3".to_owned());
+        named
+            .attributes
+            .insert("k8s.replicaset.name".to_owned(), "web-786b94f3".to_owned());
         assert_eq!(template_of(&named), Some("786b94f3"));
     }
 

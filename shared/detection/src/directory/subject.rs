@@ -1,4 +1,5 @@
-//! Finds the resource that a signal describes. It differs from the sender for Kubernetes events, probes and metrics derived from traces.
+//! Finds the resource that a signal describes. It differs from the sender for Kubernetes events,
+//! probes and metrics derived from traces.
 
 use crate::changes::attribute;
 use crate::measure::{graph_sides, probed_host};
@@ -28,7 +29,9 @@ pub(crate) fn is_other_object(about: &Resource) -> bool {
 pub(crate) fn subject(signal: &Signal) -> Cow<'_, Resource> {
     let about = match signal {
         Signal::Log(log) => of_event(log),
-        Signal::Metric(point) => graph_sides(point).map(|sides| program(&point.resource, sides.measured())).or_else(|| of_probe(point)),
+        Signal::Metric(point) => graph_sides(point)
+            .map(|sides| program(&point.resource, sides.measured()))
+            .or_else(|| of_probe(point)),
         _ => None,
     };
     about.map_or_else(|| Cow::Borrowed(signal.resource()), Cow::Owned)
@@ -37,23 +40,44 @@ pub(crate) fn subject(signal: &Signal) -> Cow<'_, Resource> {
 /// The object of a Kubernetes event. Its resource may be that of the Collector which passed it on.
 fn of_event(log: &LogRecord) -> Option<Resource> {
     attribute(log, "k8s.event.reason")?;
-    let (kind, name) = (attribute(log, "k8s.object.kind")?, attribute(log, "k8s.object.name")?);
+    let (kind, name) = (
+        attribute(log, "k8s.object.kind")?,
+        attribute(log, "k8s.object.name")?,
+    );
     let sent = &log.resource;
-    let namespace = log.attributes.get("k8s.namespace.name").unwrap_or(&sent.service.namespace);
-    let service = ServiceId { cluster: sent.service.cluster.clone(), namespace: namespace.replace('/', "_"), name: String::new() };
-    let mut about = Resource { service, version: sent.version.clone(), ..Resource::default() };
+    let namespace = log
+        .attributes
+        .get("k8s.namespace.name")
+        .unwrap_or(&sent.service.namespace);
+    let service = ServiceId {
+        cluster: sent.service.cluster.clone(),
+        namespace: namespace.replace('/', "_"),
+        name: String::new(),
+    };
+    let mut about = Resource {
+        service,
+        version: sent.version.clone(),
+        ..Resource::default()
+    };
     match kind {
         "Pod" => {
             about.pod = Some(name.to_owned());
-            about.attributes.extend(attribute(log, "k8s.object.uid").map(|uid| ("k8s.pod.uid".to_owned(), uid.to_owned())));
+            about.attributes.extend(
+                attribute(log, "k8s.object.uid")
+                    .map(|uid| ("k8s.pod.uid".to_owned(), uid.to_owned())),
+            );
         }
         "Node" => about.node = Some(name.to_owned()),
         _ => match OWNERS.iter().find(|(owner, _)| *owner == kind) {
-            Some((_, key)) => about.attributes.extend([((*key).to_owned(), name.to_owned())]),
+            Some((_, key)) => about
+                .attributes
+                .extend([((*key).to_owned(), name.to_owned())]),
             // Other objects usually, but not always, have the name of their workload.
             None => {
                 name.clone_into(&mut about.service.name);
-                about.attributes.insert(OTHER_OBJECT.to_owned(), kind.to_owned());
+                about
+                    .attributes
+                    .insert(OTHER_OBJECT.to_owned(), kind.to_owned());
             }
         },
     }
@@ -62,8 +86,14 @@ fn of_event(log: &LogRecord) -> Option<Resource> {
 
 /// Returns the resource of a program that a connector identifies only by its service name.
 fn program(sent: &Resource, name: &str) -> Resource {
-    let service = ServiceId { name: name.to_owned(), ..sent.service.clone() };
-    Resource { service, ..Resource::default() }
+    let service = ServiceId {
+        name: name.to_owned(),
+        ..sent.service.clone()
+    };
+    Resource {
+        service,
+        ..Resource::default()
+    }
 }
 
 /// Returns the target of a certificate probe that belongs to no service.
@@ -72,9 +102,18 @@ fn of_probe(point: &MetricPoint) -> Option<Resource> {
     let host = probed_host(point).filter(|_| sent.service.name.is_empty() && sent.pod.is_none())?;
     let mut labels = host.splitn(3, '.');
     match (labels.next(), labels.next(), labels.next()) {
-        (Some(name), Some(namespace), Some(domain)) if domain == "svc" || domain.starts_with("svc.") => {
-            let service = ServiceId { cluster: sent.service.cluster.clone(), namespace: namespace.to_owned(), name: name.to_owned() };
-            Some(Resource { service, ..Resource::default() })
+        (Some(name), Some(namespace), Some(domain))
+            if domain == "svc" || domain.starts_with("svc.") =>
+        {
+            let service = ServiceId {
+                cluster: sent.service.cluster.clone(),
+                namespace: namespace.to_owned(),
+                name: name.to_owned(),
+            };
+            Some(Resource {
+                service,
+                ..Resource::default()
+            })
         }
         _ => Some(program(sent, host)),
     }

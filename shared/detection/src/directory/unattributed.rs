@@ -38,7 +38,10 @@ impl Unattributed {
     #[must_use]
     pub const fn fix(self) -> &'static str {
         match self {
-            Self::SharedName => "give each workload a service.name of its own, or add the Collector's k8sattributes processor",
+            Self::SharedName => {
+                "give each workload a service.name of its own, or add the Collector's \
+                 k8sattributes processor"
+            }
             Self::UnknownPod => "let the observer see the pod's namespace",
             Self::Node => "no action needed: node metrics belong to no workload",
             Self::Nameless => "set service.name, or add the Collector's k8sattributes processor",
@@ -66,7 +69,11 @@ pub(crate) struct UnattributedCounter {
 impl UnattributedCounter {
     pub(crate) fn count(&mut self, sender: String, reason: Unattributed, at: Timestamp) {
         let key = (sender, reason);
-        let key = if self.counts.len() < SENDERS_MAX || self.counts.contains_key(&key) { key } else { (OTHERS.to_owned(), reason) };
+        let key = if self.counts.len() < SENDERS_MAX || self.counts.contains_key(&key) {
+            key
+        } else {
+            (OTHERS.to_owned(), reason)
+        };
         let (signals, last) = self.counts.entry(key).or_insert((0, at));
         (*signals, *last) = (signals.saturating_add(1), at.max(*last));
     }

@@ -5,8 +5,8 @@ use super::sample::Sample;
 use picket_core::signal::{MetricPoint, Resource};
 use picket_core::time::Timestamp;
 
-/// Longest time between two samples, in ms, from which CPU usage is computed. An average over a longer time does not show the current
-/// usage.
+/// Longest time between two samples, in ms, from which CPU usage is computed. An average over a
+/// longer time does not show the current usage.
 const GAP_MAX_MS: i64 = 400_000;
 const OOM_KILLED: &str = "OOMKilled";
 
@@ -50,21 +50,42 @@ impl Containers {
         self.0.forget(oldest);
     }
 
-    pub fn convert(&mut self, sample: &Sample<'_>, what: OfContainer, points: &mut Vec<MetricPoint>) {
-        // cAdvisor also exports series for whole pods, which have no container name, and for the container that holds a pod's network.
-        let (Some(pod), Some(container)) = (sample.object_label("pod"), sample.object_label("container").filter(|name| *name != "POD"))
-        else {
+    pub fn convert(
+        &mut self,
+        sample: &Sample<'_>,
+        what: OfContainer,
+        points: &mut Vec<MetricPoint>,
+    ) {
+        // cAdvisor also exports series for whole pods, which have no container name, and for the
+        // container that holds a pod's network.
+        let (Some(pod), Some(container)) = (
+            sample.object_label("pod"),
+            sample
+                .object_label("container")
+                .filter(|name| *name != "POD"),
+        ) else {
             return;
         };
         let namespace = sample.object_label("namespace").unwrap_or_default();
         let mut resource = sample.resource(namespace, Some(pod));
         resource.node = sample.label("node").map(str::to_owned);
-        resource.attributes.insert("k8s.container.name".to_owned(), container.to_owned());
+        resource
+            .attributes
+            .insert("k8s.container.name".to_owned(), container.to_owned());
         let key = || (namespace.to_owned(), pod.to_owned(), container.to_owned());
         match what {
             OfContainer::Restarts => {
                 if let Some(known) = self.0.touch(key(), sample.at) {
-                    known.restart(sample.gauge(resource, "k8s.container.restarts", "{restart}", sample.value), sample.value, points);
+                    known.restart(
+                        sample.gauge(
+                            resource,
+                            "k8s.container.restarts",
+                            "{restart}",
+                            sample.value,
+                        ),
+                        sample.value,
+                        points,
+                    );
                 }
             }
             OfContainer::Ended if sample.value > 0.0 => {
@@ -75,20 +96,31 @@ impl Containers {
             }
             OfContainer::Waits if sample.value > 0.0 => {
                 if let Some(reason) = sample.label("reason") {
-                    resource.attributes.insert("k8s.container.status.waiting_reason".to_owned(), reason.to_owned());
+                    resource.attributes.insert(
+                        "k8s.container.status.waiting_reason".to_owned(),
+                        reason.to_owned(),
+                    );
                     points.push(sample.gauge(resource, "k8s.container.ready", "", 0.0));
                 }
             }
-            // A value of 0 is ignored. A container that is not ready may be waiting after a crash, which `Waits` reports with the reason. A
-            // second point without the reason would contradict it.
-            OfContainer::Ready if sample.value > 0.0 => points.push(sample.gauge(resource, "k8s.container.ready", "", 1.0)),
+            // A value of 0 is ignored. A container that is not ready may be waiting after a crash,
+            // which `Waits` reports with the reason. A second point without the reason would
+            // contradict it.
+            OfContainer::Ready if sample.value > 0.0 => {
+                points.push(sample.gauge(resource, "k8s.container.ready", "", 1.0))
+            }
             OfContainer::Ended | OfContainer::Waits | OfContainer::Ready => {}
             OfContainer::Amount(memory, cpu) => match sample.label("resource") {
                 Some("memory") => points.push(sample.gauge(resource, memory, "By", sample.value)),
                 Some("cpu") => points.push(sample.gauge(resource, cpu, "{cpu}", sample.value)),
                 _ => {}
             },
-            OfContainer::Memory => points.push(sample.gauge(resource, "container.memory.working_set", "By", sample.value)),
+            OfContainer::Memory => points.push(sample.gauge(
+                resource,
+                "container.memory.working_set",
+                "By",
+                sample.value,
+            )),
             OfContainer::CpuTime => {
                 // Some kubelets also export a series for each core.
                 if sample.label("cpu").is_none_or(|cpu| cpu == "total") {
@@ -106,18 +138,29 @@ impl Containers {
         }
         let (before_at, before) = known.cpu.replace((sample.at, sample.value))?;
         let (used_s, after_ms) = (sample.value - before, sample.at.since_ms(before_at));
-        // The counter falls when the container restarts. The CPU time used before the restart is then unknown.
+        // The counter falls when the container restarts. The CPU time used before the restart is
+        // then unknown.
         let is_rate = used_s >= 0.0 && after_ms <= GAP_MAX_MS;
-        is_rate.then(|| sample.gauge(resource, "container.cpu.usage", "{cpu}", used_s / (after_ms as f64 / 1_000.0)))
+        is_rate.then(|| {
+            sample.gauge(
+                resource,
+                "container.cpu.usage",
+                "{cpu}",
+                used_s / (after_ms as f64 / 1_000.0),
+            )
+        })
     }
 }
 
 impl Container {
-    /// Emits a restart together with its reason, which the same scrape delivers in another series. If the reason is still missing at the
-    /// next scrape, the restart is emitted without it.
+    /// Emits a restart together with its reason, which the same scrape delivers in another series.
+    /// If the reason is still missing at the next scrape, the restart is emitted without it.
     fn restart(&mut self, point: MetricPoint, value: f64, points: &mut Vec<MetricPoint>) {
         points.extend(self.unexplained.take());
-        let rose = self.restarts.replace(value).is_some_and(|before| value > before);
+        let rose = self
+            .restarts
+            .replace(value)
+            .is_some_and(|before| value > before);
         if rose {
             self.unexplained = Some(point);
             points.extend(self.explained());
@@ -130,7 +173,10 @@ impl Container {
         let (ended_at, out_of_memory) = self.ended?;
         let mut point = self.unexplained.take_if(|point| point.at <= ended_at)?;
         if out_of_memory {
-            point.resource.attributes.insert("k8s.container.status.last_terminated_reason".to_owned(), OOM_KILLED.to_owned());
+            point.resource.attributes.insert(
+                "k8s.container.status.last_terminated_reason".to_owned(),
+                OOM_KILLED.to_owned(),
+            );
         }
         Some(point)
     }

@@ -17,7 +17,8 @@ impl<K, V> Default for ExpiringMap<K, V> {
 }
 
 impl<K: Ord, V: Default> ExpiringMap<K, V> {
-    /// Returns the entry for `key` and records a report at `at`. Creates the entry if necessary, or returns `None` if the map is full.
+    /// Returns the entry for `key` and records a report at `at`. Creates the entry if necessary, or
+    /// returns `None` if the map is full.
     pub fn touch(&mut self, key: K, at: Timestamp) -> Option<&mut V> {
         if self.0.len() >= ENTRIES_MAX && !self.0.contains_key(&key) {
             return None;

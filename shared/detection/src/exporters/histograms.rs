@@ -1,8 +1,9 @@
 //! Builds histograms of requests from Prometheus bucket samples.
 //!
-//! Each path, method and status has its own series. Their increases are summed per pod, status class and callee, as
-//! `sum by (le) (increase(...))` does. A histogram is emitted when all expected series of a scrape have arrived, because missing buckets
-//! would make requests look slower than they were. Late samples count in the next histogram.
+//! Each path, method and status has its own series. Their increases are summed per pod, status
+//! class and callee, as `sum by (le) (increase(...))` does. A histogram is emitted when all
+//! expected series of a scrape have arrived, because missing buckets would make requests look
+//! slower than they were. Late samples count in the next histogram.
 
 use super::sample::Sample;
 use super::table::Requests;
@@ -12,12 +13,15 @@ use std::collections::BTreeMap;
 
 /// Maximum number of bucket series that are tracked.
 const SERIES_MAX: usize = 500_000;
-/// From this scrape on, a new series is assumed to have started at 0 since the previous scrape. The first scrapes may be incomplete, so the
-/// first value of a series that appears in them does not count as an increase.
+/// From this scrape on, a new series is assumed to have started at 0 since the previous scrape. The
+/// first scrapes may be incomplete, so the first value of a series that appears in them does not
+/// count as an increase.
 const SCRAPES_UNTIL_KNOWN: u32 = 3;
-/// Number of scrape times that are kept, including the current one. A series is expected if it appeared in one of the earlier ones.
+/// Number of scrape times that are kept, including the current one. A series is expected if it
+/// appeared in one of the earlier ones.
 const SCRAPES_WAITED: usize = 4;
-/// Time in ms without a histogram of the preferred family, after which a family further down the table may replace it.
+/// Time in ms without a histogram of the preferred family, after which a family further down the
+/// table may replace it.
 const PREFERRED_TIMEOUT_MS: i64 = 600_000;
 
 /// Namespace, pod, and index of the family in the table.
@@ -35,13 +39,13 @@ struct Family {
     /// Number of expected series that the current scrape has not delivered yet.
     missing: usize,
     is_emitted: bool,
-    /// The scrape in which a counter fell because the program restarted. Series without a sample since then are not expected, because the
-    /// new process may never create them.
+    /// The scrape in which a counter fell because the program restarted. Series without a sample
+    /// since then are not expected, because the new process may never create them.
     restarted: Timestamp,
     /// Time and value of the last sample of each series.
     last: BTreeMap<u64, (Timestamp, f64)>,
-    /// Increase since the first scrape, by upper bound. The keys are the bits of the bounds, which sort like the positive numbers
-    /// themselves.
+    /// Increase since the first scrape, by upper bound. The keys are the bits of the bounds, which
+    /// sort like the positive numbers themselves.
     added: BTreeMap<Kind, BTreeMap<u64, f64>>,
 }
 
@@ -49,7 +53,8 @@ struct Family {
 pub(super) struct Histograms {
     families: BTreeMap<Key, Family>,
     series: usize,
-    /// The family that reports the requests that a pod serves or sends, and the time of its last histogram.
+    /// The family that reports the requests that a pod serves or sends, and the time of its last
+    /// histogram.
     preferred: BTreeMap<(String, String, &'static str), (usize, Timestamp)>,
     pub left_out: u64,
 }
@@ -61,11 +66,32 @@ impl Histograms {
         self.preferred.retain(|_, (_, last)| *last >= oldest);
     }
 
-    pub fn convert(&mut self, sample: &Sample<'_>, requests: &Requests, rank: usize, points: &mut Vec<MetricPoint>) {
-        let Some(bound) = sample.label("le").and_then(|le| le.parse::<f64>().ok()).filter(|bound| *bound >= 0.0) else { return };
+    pub fn convert(
+        &mut self,
+        sample: &Sample<'_>,
+        requests: &Requests,
+        rank: usize,
+        points: &mut Vec<MetricPoint>,
+    ) {
+        let Some(bound) = sample
+            .label("le")
+            .and_then(|le| le.parse::<f64>().ok())
+            .filter(|bound| *bound >= 0.0)
+        else {
+            return;
+        };
         let (namespace, pod) = requests.sender;
-        let (Some(pod), namespace) = (sample.label(pod), sample.label(namespace).unwrap_or_default()) else { return };
-        if !requests.only.iter().all(|(label, value)| sample.label(label) == Some(value)) {
+        let (Some(pod), namespace) = (
+            sample.label(pod),
+            sample.label(namespace).unwrap_or_default(),
+        ) else {
+            return;
+        };
+        if !requests
+            .only
+            .iter()
+            .all(|(label, value)| sample.label(label) == Some(value))
+        {
             return;
         }
         let key = (namespace.to_owned(), pod.to_owned(), rank);
@@ -79,19 +105,33 @@ impl Histograms {
         if self.series >= SERIES_MAX && !family.last.contains_key(&series) {
             self.left_out += 1;
         } else {
-            self.series += usize::from(family.add(sample, series, (class(sample, requests), peer(sample, requests, namespace)), bound));
+            self.series += usize::from(family.add(
+                sample,
+                series,
+                (class(sample, requests), peer(sample, requests, namespace)),
+                bound,
+            ));
         }
         let mut emitted = family.emit(&resource, requests);
         if let Some(last) = emitted.last()
-            && self.is_preferred(rank, (namespace.to_owned(), pod.to_owned(), requests.becomes), last.at)
+            && self.is_preferred(
+                rank,
+                (namespace.to_owned(), pod.to_owned(), requests.becomes),
+                last.at,
+            )
         {
             points.append(&mut emitted);
         }
     }
 
-    /// Returns whether this family reports the pod's requests. A proxy counts the requests of its pod a second time, so only the family
-    /// that comes first in the table is used.
-    fn is_preferred(&mut self, rank: usize, key: (String, String, &'static str), at: Timestamp) -> bool {
+    /// Returns whether this family reports the pod's requests. A proxy counts the requests of its
+    /// pod a second time, so only the family that comes first in the table is used.
+    fn is_preferred(
+        &mut self,
+        rank: usize,
+        key: (String, String, &'static str),
+        at: Timestamp,
+    ) -> bool {
         let (best, last) = self.preferred.entry(key).or_insert((rank, at));
         if rank > *best && at.since_ms(*last) < PREFERRED_TIMEOUT_MS {
             return false;
@@ -106,7 +146,11 @@ impl Family {
         self.times.rotate_right(1);
         self.times[0] = at;
         let oldest = self.times[SCRAPES_WAITED - 1].max(self.restarted);
-        self.missing = self.last.values().filter(|(last, _)| *last >= oldest).count();
+        self.missing = self
+            .last
+            .values()
+            .filter(|(last, _)| *last >= oldest)
+            .count();
         (self.scrapes, self.is_emitted) = (self.scrapes.saturating_add(1), self.missing == 0);
     }
 
@@ -116,7 +160,8 @@ impl Family {
         if last.is_some_and(|(at, _)| at >= sample.at) {
             return false;
         }
-        let is_waited_for = last.is_some_and(|(at, _)| at >= self.times[SCRAPES_WAITED - 1].max(self.restarted));
+        let is_waited_for =
+            last.is_some_and(|(at, _)| at >= self.times[SCRAPES_WAITED - 1].max(self.restarted));
         if sample.at == self.times[0] && is_waited_for {
             self.missing = self.missing.saturating_sub(1);
         }
@@ -130,7 +175,12 @@ impl Family {
             None if self.scrapes >= SCRAPES_UNTIL_KNOWN => sample.value,
             None => 0.0,
         };
-        *self.added.entry(kind).or_default().entry(bound.to_bits()).or_default() += added;
+        *self
+            .added
+            .entry(kind)
+            .or_default()
+            .entry(bound.to_bits())
+            .or_default() += added;
         last.is_none()
     }
 
@@ -139,31 +189,58 @@ impl Family {
         if self.missing > 0 || std::mem::replace(&mut self.is_emitted, true) {
             return Vec::new();
         }
-        let histograms = self.added.iter().filter_map(|(kind, added)| Some((kind, histogram(added)?)));
+        let histograms = self
+            .added
+            .iter()
+            .filter_map(|(kind, added)| Some((kind, histogram(added)?)));
         let points = histograms.map(|((class, peer), value)| {
-            let mut attributes = BTreeMap::from([("prometheus.metric".to_owned(), requests.family.to_owned())]);
-            attributes.extend(class.map(|class| ("http.response.status_code".to_owned(), format!("{class}00"))));
+            let mut attributes =
+                BTreeMap::from([("prometheus.metric".to_owned(), requests.family.to_owned())]);
+            attributes.extend(
+                class.map(|class| ("http.response.status_code".to_owned(), format!("{class}00"))),
+            );
             attributes.extend(peer.clone().map(|peer| ("peer.service".to_owned(), peer)));
             let (name, unit) = (requests.becomes.to_owned(), requests.unit.to_owned());
-            MetricPoint { resource: resource.clone(), name, unit, attributes, at: self.times[0], value }
+            MetricPoint {
+                resource: resource.clone(),
+                name,
+                unit,
+                attributes,
+                at: self.times[0],
+                value,
+            }
         });
         points.collect()
     }
 }
 
 fn class(sample: &Sample<'_>, requests: &Requests) -> Option<char> {
-    let status = requests.statuses.iter().find_map(|label| sample.label(label))?;
-    status.chars().next().filter(|class| ('1'..='5').contains(class))
+    let status = requests
+        .statuses
+        .iter()
+        .find_map(|label| sample.label(label))?;
+    status
+        .chars()
+        .next()
+        .filter(|class| ('1'..='5').contains(class))
 }
 
 fn peer(sample: &Sample<'_>, requests: &Requests, namespace: &str) -> Option<String> {
     let (of, name) = requests.callee?;
-    let (of, name) = (sample.object_label(of).unwrap_or_default(), sample.object_label(name)?);
-    Some(if of.is_empty() || of == namespace { name.to_owned() } else { format!("{of}/{name}") })
+    let (of, name) = (
+        sample.object_label(of).unwrap_or_default(),
+        sample.object_label(name)?,
+    );
+    Some(if of.is_empty() || of == namespace {
+        name.to_owned()
+    } else {
+        format!("{of}/{name}")
+    })
 }
 
-/// Converts cumulative counts into counts per bucket. Returns `None` if the last bucket, which has no upper bound, is missing. Where series
-/// have different bounds, a cumulative count is at least that of the previous bucket, as in `histogram_quantile`.
+/// Converts cumulative counts into counts per bucket. Returns `None` if the last bucket, which has
+/// no upper bound, is missing. Where series have different bounds, a cumulative count is at least
+/// that of the previous bucket, as in `histogram_quantile`.
 fn histogram(added: &BTreeMap<u64, f64>) -> Option<MetricValue> {
     let mut bounds: Vec<f64> = added.keys().map(|bits| f64::from_bits(*bits)).collect();
     if bounds.pop()? != f64::INFINITY {
@@ -176,5 +253,12 @@ fn histogram(added: &BTreeMap<u64, f64>) -> Option<MetricValue> {
         count - before
     });
     let counts = counts.collect();
-    Some(MetricValue::Histogram { bounds, counts, sum: 0.0, count, temporality: Temporality::Cumulative, start: Timestamp(0) })
+    Some(MetricValue::Histogram {
+        bounds,
+        counts,
+        sum: 0.0,
+        count,
+        temporality: Temporality::Cumulative,
+        start: Timestamp(0),
+    })
 }

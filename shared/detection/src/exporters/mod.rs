@@ -1,7 +1,8 @@
-//! Converts Prometheus samples into the metric points that OpenTelemetry senders produce. This is the first step of detection.
+//! Converts Prometheus samples into the metric points that OpenTelemetry senders produce. This is
+//! the first step of detection.
 //!
-//! The samples of one scrape arrive in any order and in several remote write requests. This module combines the samples that belong
-//! together.
+//! The samples of one scrape arrive in any order and in several remote write requests. This module
+//! combines the samples that belong together.
 
 mod containers;
 mod expiring_map;
@@ -39,9 +40,12 @@ pub struct Exporters {
 }
 
 impl Exporters {
-    /// Returns the points that this signal completes. Returns `None` if the signal is not a Prometheus sample and needs no conversion.
+    /// Returns the points that this signal completes. Returns `None` if the signal is not a
+    /// Prometheus sample and needs no conversion.
     pub fn read(&mut self, signal: &Signal) -> Option<Vec<MetricPoint>> {
-        let Signal::Metric(point) = signal else { return None };
+        let Signal::Metric(point) = signal else {
+            return None;
+        };
         let sample = Sample::of(point)?;
         self.expire(sample.at);
         let mut points = Vec::new();
@@ -52,8 +56,13 @@ impl Exporters {
                 break;
             }
             match &row.becomes {
-                Conversion::Requests(requests) => self.histograms.convert(&sample, requests, rank, &mut points),
-                Conversion::OfContainer(what) => self.containers.convert(&sample, *what, &mut points),
+                Conversion::Requests(requests) => {
+                    self.histograms
+                        .convert(&sample, requests, rank, &mut points)
+                }
+                Conversion::OfContainer(what) => {
+                    self.containers.convert(&sample, *what, &mut points)
+                }
                 Conversion::OfObject(what) => self.objects.convert(&sample, *what, &mut points),
             }
         }

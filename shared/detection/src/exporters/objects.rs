@@ -1,4 +1,5 @@
-//! Converts the metrics of workloads, volumes, nodes, databases, queues and service level objectives.
+//! Converts the metrics of workloads, volumes, nodes, databases, queues and service level
+//! objectives.
 
 use super::expiring_map::ExpiringMap;
 use super::sample::Sample;
@@ -7,20 +8,30 @@ use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricPoint, Resource};
 use picket_core::time::Timestamp;
 
-/// Maximum number of pods for which a volume is reported. All pods that share a volume see the same values.
+/// Maximum number of pods for which a volume is reported. All pods that share a volume see the same
+/// values.
 const USERS_MAX: usize = 10;
-/// Mount points that are ignored: disks that fill up by design or never change, and mounts that the kubelet creates for pods.
-const MOUNTS_LEFT_OUT: [&str; 5] = ["/boot", "/snap", "/run", "/var/lib/kubelet", "/var/lib/containers"];
+/// Mount points that are ignored: disks that fill up by design or never change, and mounts that the
+/// kubelet creates for pods.
+const MOUNTS_LEFT_OUT: [&str; 5] = [
+    "/boot",
+    "/snap",
+    "/run",
+    "/var/lib/kubelet",
+    "/var/lib/containers",
+];
 const READ_ONLY: [&str; 3] = ["squashfs", "iso9660", "erofs"];
 
 /// Meaning of an object series.
 #[derive(Copy, Clone, Debug)]
 pub(super) enum OfObject {
-    /// Number of pods of a workload. The fields are the label with the workload's name, the attribute for that name, and the metric name.
+    /// Number of pods of a workload. The fields are the label with the workload's name, the
+    /// attribute for that name, and the metric name.
     Pods(&'static str, &'static str, &'static str),
     /// A pod that uses a volume claim.
     VolumeUser,
-    /// Capacity or available space of a volume, which is identified by its claim. The field is the metric name.
+    /// Capacity or available space of a volume, which is identified by its claim. The field is the
+    /// metric name.
     Volume(&'static str),
     /// Name of the node at an exporter's address.
     NodeName,
@@ -28,7 +39,8 @@ pub(super) enum OfObject {
     NodeDisk(&'static str),
     /// Metric of a database or a queue. The field is the label that distinguishes its parts.
     Store(&'static str),
-    /// Lag of a consumer group. It belongs to the workload or Service with the name of the group, if one exists.
+    /// Lag of a consumer group. It belongs to the workload or Service with the name of the group,
+    /// if one exists.
     ConsumerGroup,
     /// Sloth: burn rate of an error budget, as a multiple of the rate that the objective allows.
     BurnRate,
@@ -67,20 +79,36 @@ impl Objects {
     pub fn convert(&mut self, sample: &Sample<'_>, what: OfObject, points: &mut Vec<MetricPoint>) {
         match what {
             OfObject::Pods(label, attribute, name) => {
-                let Some(workload) = sample.label(label) else { return };
-                let mut resource = sample.resource(sample.object_label("namespace").unwrap_or_default(), None);
-                resource.attributes.insert(attribute.to_owned(), workload.to_owned());
+                let Some(workload) = sample.label(label) else {
+                    return;
+                };
+                let mut resource =
+                    sample.resource(sample.object_label("namespace").unwrap_or_default(), None);
+                resource
+                    .attributes
+                    .insert(attribute.to_owned(), workload.to_owned());
                 points.push(sample.gauge(resource, name, "{pod}", sample.value));
             }
             OfObject::VolumeUser => {
-                if let (Some(claim), Some(pod)) = (sample.label("persistentvolumeclaim"), sample.object_label("pod")) {
-                    let key = (sample.object_label("namespace").unwrap_or_default().to_owned(), claim.to_owned(), pod.to_owned());
+                if let (Some(claim), Some(pod)) = (
+                    sample.label("persistentvolumeclaim"),
+                    sample.object_label("pod"),
+                ) {
+                    let key = (
+                        sample
+                            .object_label("namespace")
+                            .unwrap_or_default()
+                            .to_owned(),
+                        claim.to_owned(),
+                        pod.to_owned(),
+                    );
                     self.volume_users.touch(key, sample.at);
                 }
             }
             OfObject::Volume(name) => self.volume(sample, name, points),
             OfObject::NodeName => {
-                if let (Some(instance), Some(node)) = (sample.label("instance"), sample.label("nodename"))
+                if let (Some(instance), Some(node)) =
+                    (sample.label("instance"), sample.label("nodename"))
                     && let Some(known) = self.nodes.touch(instance.to_owned(), sample.at)
                 {
                     node.clone_into(known);
@@ -89,68 +117,121 @@ impl Objects {
             OfObject::NodeDisk(name) => points.extend(self.node_disk(sample, name)),
             OfObject::Store(label) => {
                 let mut point = sample.gauge(of_store(sample), sample.name, "", sample.value);
-                point.attributes.extend(sample.label(label).map(|part| (label.to_owned(), part.to_owned())));
+                point.attributes.extend(
+                    sample
+                        .label(label)
+                        .map(|part| (label.to_owned(), part.to_owned())),
+                );
                 points.push(point);
             }
             OfObject::ConsumerGroup => {
                 if let Some(group) = sample.label("consumergroup") {
-                    let resource = named_resource(sample, sample.label("namespace").unwrap_or_default(), group);
+                    let resource = named_resource(
+                        sample,
+                        sample.label("namespace").unwrap_or_default(),
+                        group,
+                    );
                     let mut point = sample.gauge(resource, sample.name, "", sample.value);
                     let labels = ["consumergroup", "topic"];
-                    point.attributes.extend(labels.iter().filter_map(|name| Some(((*name).to_owned(), sample.label(name)?.to_owned()))));
+                    point.attributes.extend(labels.iter().filter_map(|name| {
+                        Some(((*name).to_owned(), sample.label(name)?.to_owned()))
+                    }));
                     points.push(point);
                 }
             }
             OfObject::BurnRate => {
                 if let Some(service) = sample.label("sloth_service") {
-                    points.push(burn_rate(sample, service, sample.label("sloth_slo"), sample.value));
+                    points.push(burn_rate(
+                        sample,
+                        service,
+                        sample.label("sloth_slo"),
+                        sample.value,
+                    ));
                 }
             }
-            OfObject::Objective | OfObject::Failed | OfObject::Total => points.extend(self.objective(sample, what)),
+            OfObject::Objective | OfObject::Failed | OfObject::Total => {
+                points.extend(self.objective(sample, what))
+            }
         }
     }
 
-    /// Emits a point for each pod that uses the volume. The kubelet's series contain only the claim.
+    /// Emits a point for each pod that uses the volume. The kubelet's series contain only the
+    /// claim.
     fn volume(&self, sample: &Sample<'_>, name: &str, points: &mut Vec<MetricPoint>) {
-        let Some(claim) = sample.label("persistentvolumeclaim") else { return };
+        let Some(claim) = sample.label("persistentvolumeclaim") else {
+            return;
+        };
         let namespace = sample.object_label("namespace").unwrap_or_default();
-        let users = self.volume_users.from((namespace.to_owned(), claim.to_owned(), String::new()));
-        let users = users.map(|(key, ())| key).take_while(|(of, used, _)| of == namespace && used == claim);
+        let users = self
+            .volume_users
+            .from((namespace.to_owned(), claim.to_owned(), String::new()));
+        let users = users
+            .map(|(key, ())| key)
+            .take_while(|(of, used, _)| of == namespace && used == claim);
         for (_, _, pod) in users.take(USERS_MAX) {
-            let mut point = sample.gauge(sample.resource(namespace, Some(pod)), name, "By", sample.value);
-            point.attributes.insert("k8s.persistentvolumeclaim.name".to_owned(), claim.to_owned());
+            let mut point = sample.gauge(
+                sample.resource(namespace, Some(pod)),
+                name,
+                "By",
+                sample.value,
+            );
+            point.attributes.insert(
+                "k8s.persistentvolumeclaim.name".to_owned(),
+                claim.to_owned(),
+            );
             points.push(point);
         }
     }
 
     fn node_disk(&self, sample: &Sample<'_>, name: &str) -> Option<MetricPoint> {
         let mount = sample.label("mountpoint")?;
-        let is_disk = sample.label("device").is_some_and(|device| device.starts_with("/dev/"));
-        let is_read_only = sample.label("fstype").is_some_and(|kind| READ_ONLY.contains(&kind));
-        let is_below = |folder: &str| mount.strip_prefix(folder).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        let is_disk = sample
+            .label("device")
+            .is_some_and(|device| device.starts_with("/dev/"));
+        let is_read_only = sample
+            .label("fstype")
+            .is_some_and(|kind| READ_ONLY.contains(&kind));
+        let is_below = |folder: &str| {
+            mount
+                .strip_prefix(folder)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
         if !is_disk || is_read_only || MOUNTS_LEFT_OUT.iter().any(|folder| is_below(folder)) {
             return None;
         }
         let node = self.nodes.get(&sample.label("instance")?.to_owned())?;
         let cluster = sample.resource("", None).service.cluster;
-        let resource = Resource { service: ServiceId::of_workload(cluster, "", "Node", node), ..Resource::default() };
+        let resource = Resource {
+            service: ServiceId::of_workload(cluster, "", "Node", node),
+            ..Resource::default()
+        };
         let mut point = sample.gauge(resource, name, "By", sample.value);
-        point.attributes.insert("system.filesystem.mountpoint".to_owned(), mount.to_owned());
+        point
+            .attributes
+            .insert("system.filesystem.mountpoint".to_owned(), mount.to_owned());
         Some(point)
     }
 
     fn objective(&mut self, sample: &Sample<'_>, what: OfObject) -> Option<MetricPoint> {
         let slo = sample.label("slo")?;
-        let known = self.objectives.touch(sample.series("__name__"), sample.at)?;
+        let known = self
+            .objectives
+            .touch(sample.series("__name__"), sample.at)?;
         match what {
             OfObject::Objective => known.target = Some(sample.value),
             OfObject::Failed => known.failed = Some((sample.at, sample.value)),
             _ => known.total = Some((sample.at, sample.value)),
         }
-        let (target, (failed_at, failed), (total_at, total)) = (known.target?, known.failed?, known.total?);
-        // The rates can be divided only if they come from the same evaluation of the recording rules.
-        let is_whole = failed_at == total_at && total_at == sample.at && total > 0.0 && target < 1.0;
-        let service = sample.label("service").or_else(|| sample.label("job")).unwrap_or(slo);
+        let (target, (failed_at, failed), (total_at, total)) =
+            (known.target?, known.failed?, known.total?);
+        // The rates can be divided only if they come from the same evaluation of the recording
+        // rules.
+        let is_whole =
+            failed_at == total_at && total_at == sample.at && total > 0.0 && target < 1.0;
+        let service = sample
+            .label("service")
+            .or_else(|| sample.label("job"))
+            .unwrap_or(slo);
         is_whole.then(|| burn_rate(sample, service, Some(slo), failed / total / (1.0 - target)))
     }
 }
@@ -159,23 +240,37 @@ impl Objects {
 fn named_resource(sample: &Sample<'_>, namespace: &str, name: &str) -> Resource {
     let mut resource = sample.resource(namespace, None);
     name.clone_into(&mut resource.service.name);
-    resource.attributes.insert(OTHER_OBJECT.to_owned(), sample.name.to_owned());
+    resource
+        .attributes
+        .insert(OTHER_OBJECT.to_owned(), sample.name.to_owned());
     resource
 }
 
 fn burn_rate(sample: &Sample<'_>, service: &str, slo: Option<&str>, value: f64) -> MetricPoint {
-    let resource = named_resource(sample, sample.label("namespace").unwrap_or_default(), service);
+    let resource = named_resource(
+        sample,
+        sample.label("namespace").unwrap_or_default(),
+        service,
+    );
     let mut point = sample.gauge(resource, "slo.burn_rate", "", value);
-    point.attributes.extend(slo.map(|slo| ("slo".to_owned(), slo.to_owned())));
+    point
+        .attributes
+        .extend(slo.map(|slo| ("slo".to_owned(), slo.to_owned())));
     point
 }
 
-/// Returns the resource of the database: the server that the exporter names, or the exporter's own pod if the database runs beside it.
+/// Returns the resource of the database: the server that the exporter names, or the exporter's own
+/// pod if the database runs beside it.
 fn of_store(sample: &Sample<'_>) -> Resource {
     let namespace = sample.label("namespace").unwrap_or_default();
-    let server = sample.label("server").map(|server| server.rsplit_once("://").map_or(server, |(_, server)| server));
+    let server = sample.label("server").map(|server| {
+        server
+            .rsplit_once("://")
+            .map_or(server, |(_, server)| server)
+    });
     let host = server.map(|server| server.split([':', '/']).next().unwrap_or(server));
-    match host.filter(|host| !host.is_empty() && *host != "localhost" && !host.starts_with("127.")) {
+    match host.filter(|host| !host.is_empty() && *host != "localhost" && !host.starts_with("127."))
+    {
         None => sample.resource(namespace, sample.label("pod")),
         Some(host) => {
             let mut labels = host.split('.');

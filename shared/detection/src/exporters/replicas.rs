@@ -1,8 +1,9 @@
-//! Selects one server per target where a pair of Prometheus servers scrapes everything twice. If that server falls silent, the other is
-//! selected.
+//! Selects one server per target where a pair of Prometheus servers scrapes everything twice. If
+//! that server falls silent, the other is selected.
 //!
-//! Using both would make counters seem to fall: a slow scrape has an earlier timestamp than a quick one that started after it, but may read
-//! newer values. The selection is made per target, because servers that share the targets among them have different replica labels too.
+//! Using both would make counters seem to fall: a slow scrape has an earlier timestamp than a quick
+//! one that started after it, but may read newer values. The selection is made per target, because
+//! servers that share the targets among them have different replica labels too.
 
 use super::expiring_map::ExpiringMap;
 use super::sample::{REPLICAS, Sample, hash};
@@ -17,11 +18,17 @@ pub(super) struct ReplicaSelector(ExpiringMap<u64, Option<(u64, Timestamp)>>);
 
 impl ReplicaSelector {
     pub fn is_counted(&mut self, sample: &Sample<'_>) -> bool {
-        let Some(replica) = REPLICAS.iter().find_map(|label| sample.label(label)) else { return true };
+        let Some(replica) = REPLICAS.iter().find_map(|label| sample.label(label)) else {
+            return true;
+        };
         let replica = hash([replica].into_iter());
-        let target = ["prometheus", "job", "instance"].map(|label| sample.label(label).unwrap_or_default());
-        // There are too many targets to remember. Counting samples twice is better than ignoring them.
-        let Some(counted) = self.0.touch(hash(target.into_iter()), sample.at) else { return true };
+        let target =
+            ["prometheus", "job", "instance"].map(|label| sample.label(label).unwrap_or_default());
+        // There are too many targets to remember. Counting samples twice is better than ignoring
+        // them.
+        let Some(counted) = self.0.touch(hash(target.into_iter()), sample.at) else {
+            return true;
+        };
         match counted {
             Some((counted, last)) if *counted == replica => *last = sample.at.max(*last),
             Some((_, last)) if sample.at.since_ms(*last) < SILENT_MS => return false,

@@ -23,31 +23,56 @@ impl<'a> Sample<'a> {
     /// Returns `None` if the point is not a Prometheus sample.
     pub fn of(point: &'a MetricPoint) -> Option<Self> {
         let name = point.attributes.get(NAME)?;
-        let MetricValue::Gauge { value } = point.value else { return None };
-        Some(Self { name, value, at: point.at, labels: &point.attributes, point })
+        let MetricValue::Gauge { value } = point.value else {
+            return None;
+        };
+        Some(Self {
+            name,
+            value,
+            at: point.at,
+            labels: &point.attributes,
+            point,
+        })
     }
 
     /// Returns the value of a label, or `None` if it is missing or empty.
     pub fn label(&self, name: &str) -> Option<&'a str> {
-        self.labels.get(name).map(String::as_str).filter(|text| !text.is_empty())
+        self.labels
+            .get(name)
+            .map(String::as_str)
+            .filter(|text| !text.is_empty())
     }
 
-    /// Returns a label that describes the observed object, not the exporter. If Prometheus sets a label of the same name for the exporter,
-    /// it adds the prefix `exported_` to that of the object.
+    /// Returns a label that describes the observed object, not the exporter. If Prometheus sets a
+    /// label of the same name for the exporter, it adds the prefix `exported_` to that of the
+    /// object.
     pub fn object_label(&self, name: &str) -> Option<&'a str> {
-        self.label(&format!("exported_{name}")).or_else(|| self.label(name))
+        self.label(&format!("exported_{name}"))
+            .or_else(|| self.label(name))
     }
 
-    /// Returns a hash that identifies the series. It covers all labels except `except` and those of the scraping server.
+    /// Returns a hash that identifies the series. It covers all labels except `except` and those of
+    /// the scraping server.
     pub fn series(&self, except: &str) -> u64 {
-        let labels = self.labels.iter().filter(|(name, _)| *name != except && !REPLICAS.contains(&name.as_str()));
+        let labels = self
+            .labels
+            .iter()
+            .filter(|(name, _)| *name != except && !REPLICAS.contains(&name.as_str()));
         hash(labels.flat_map(|(name, value)| [name.as_str(), value.as_str()]))
     }
 
     /// Returns the resource of a pod or a namespace, without a service name.
     pub fn resource(&self, namespace: &str, pod: Option<&str>) -> Resource {
-        let service = ServiceId { namespace: namespace.replace('/', "_"), name: String::new(), ..self.point.resource.service.clone() };
-        Resource { service, pod: pod.map(str::to_owned), ..Resource::default() }
+        let service = ServiceId {
+            namespace: namespace.replace('/', "_"),
+            name: String::new(),
+            ..self.point.resource.service.clone()
+        };
+        Resource {
+            service,
+            pod: pod.map(str::to_owned),
+            ..Resource::default()
+        }
     }
 
     /// Returns a gauge of `resource` with the time of this sample.
@@ -63,8 +88,11 @@ impl<'a> Sample<'a> {
     }
 }
 
-/// Returns the FNV-1a hash of the texts and the borders between them. It is the same in every process.
+/// Returns the FNV-1a hash of the texts and the borders between them. It is the same in every
+/// process.
 pub(super) fn hash<'a>(texts: impl Iterator<Item = &'a str>) -> u64 {
     let bytes = texts.flat_map(|text| text.bytes().chain([0xff]));
-    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    })
 }

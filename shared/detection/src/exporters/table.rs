@@ -1,4 +1,5 @@
-//! Lists the Prometheus series that are read, and how each is converted. The remote write settings are generated from this table.
+//! Lists the Prometheus series that are read, and how each is converted. The remote write settings
+//! are generated from this table.
 
 use super::containers::OfContainer as C;
 use super::objects::OfObject as O;
@@ -7,7 +8,8 @@ use super::objects::OfObject as O;
 pub(super) struct Row {
     pub series: &'static str,
     pub becomes: Conversion,
-    /// True if the query API is asked for the raw series, and not for a result that the server computes from it.
+    /// True if the query API is asked for the raw series, and not for a result that the server
+    /// computes from it.
     is_queried: bool,
 }
 
@@ -45,30 +47,84 @@ const fn served(
     only: &'static [(&'static str, &'static str)],
     statuses: &'static [&'static str],
 ) -> Row {
-    let requests = Requests { family, becomes: SERVED, unit, only, statuses, sender: POD, callee: None };
-    Row { series, becomes: Conversion::Requests(requests), is_queried: false }
+    let requests = Requests {
+        family,
+        becomes: SERVED,
+        unit,
+        only,
+        statuses,
+        sender: POD,
+        callee: None,
+    };
+    Row {
+        series,
+        becomes: Conversion::Requests(requests),
+        is_queried: false,
+    }
 }
 
 const fn container(series: &'static str, what: C) -> Row {
-    Row { series, becomes: Conversion::OfContainer(what), is_queried: false }
+    Row {
+        series,
+        becomes: Conversion::OfContainer(what),
+        is_queried: false,
+    }
 }
 
 const fn object(series: &'static str, what: O) -> Row {
-    Row { series, becomes: Conversion::OfObject(what), is_queried: false }
+    Row {
+        series,
+        becomes: Conversion::OfObject(what),
+        is_queried: false,
+    }
 }
 
 const fn queried(series: &'static str, what: O) -> Row {
-    Row { series, becomes: Conversion::OfObject(what), is_queried: true }
+    Row {
+        series,
+        becomes: Conversion::OfObject(what),
+        is_queried: true,
+    }
 }
 
-/// If several series count the same requests of a pod, the first one is used. The series of applications therefore precede those of
-/// proxies.
+/// If several series count the same requests of a pod, the first one is used. The series of
+/// applications therefore precede those of proxies.
 static TABLE: &[Row] = &[
-    served("http_server_request_duration_seconds_bucket", "http_server_request_duration_seconds", "s", &[], &["http_response_status_code"]),
-    served("http_server_duration_milliseconds_bucket", "http_server_duration_milliseconds", "ms", &[], &["http_status_code"]),
-    served("http_server_requests_seconds_bucket", "http_server_requests_seconds", "s", &[], &["status"]),
-    served("http_request_duration_seconds_bucket", "http_request_duration_seconds", "s", &[], &["code", "status", "status_code"]),
-    served("coredns_dns_request_duration_seconds_bucket", "coredns_dns_request_duration_seconds", "s", &[], &[]),
+    served(
+        "http_server_request_duration_seconds_bucket",
+        "http_server_request_duration_seconds",
+        "s",
+        &[],
+        &["http_response_status_code"],
+    ),
+    served(
+        "http_server_duration_milliseconds_bucket",
+        "http_server_duration_milliseconds",
+        "ms",
+        &[],
+        &["http_status_code"],
+    ),
+    served(
+        "http_server_requests_seconds_bucket",
+        "http_server_requests_seconds",
+        "s",
+        &[],
+        &["status"],
+    ),
+    served(
+        "http_request_duration_seconds_bucket",
+        "http_request_duration_seconds",
+        "s",
+        &[],
+        &["code", "status", "status_code"],
+    ),
+    served(
+        "coredns_dns_request_duration_seconds_bucket",
+        "coredns_dns_request_duration_seconds",
+        "s",
+        &[],
+        &[],
+    ),
     served(
         "istio_request_duration_milliseconds_bucket",
         "istio_request_duration_milliseconds",
@@ -76,7 +132,13 @@ static TABLE: &[Row] = &[
         &[("reporter", "destination")],
         &["response_code"],
     ),
-    served("response_latency_ms_bucket", "response_latency_ms", "ms", &[("direction", "inbound")], &["status_code"]),
+    served(
+        "response_latency_ms_bucket",
+        "response_latency_ms",
+        "ms",
+        &[("direction", "inbound")],
+        &["status_code"],
+    ),
     Row {
         series: "istio_request_duration_milliseconds_bucket",
         becomes: Conversion::Requests(Requests {
@@ -122,23 +184,83 @@ static TABLE: &[Row] = &[
     container("kube_pod_container_status_last_terminated_reason", C::Ended),
     container("kube_pod_container_status_waiting_reason", C::Waits),
     container("kube_pod_container_status_ready", C::Ready),
-    container("kube_pod_container_resource_limits", C::Amount("k8s.container.memory_limit", "k8s.container.cpu_limit")),
-    container("kube_pod_container_resource_requests", C::Amount("k8s.container.memory_request", "k8s.container.cpu_request")),
-    object("kube_deployment_spec_replicas", O::Pods("deployment", "k8s.deployment.name", "k8s.deployment.desired")),
-    object("kube_deployment_status_replicas_available", O::Pods("deployment", "k8s.deployment.name", "k8s.deployment.available")),
-    queried("kube_statefulset_replicas", O::Pods("statefulset", "k8s.statefulset.name", "k8s.statefulset.desired_pods")),
-    queried("kube_statefulset_status_replicas_ready", O::Pods("statefulset", "k8s.statefulset.name", "k8s.statefulset.ready_pods")),
+    container(
+        "kube_pod_container_resource_limits",
+        C::Amount("k8s.container.memory_limit", "k8s.container.cpu_limit"),
+    ),
+    container(
+        "kube_pod_container_resource_requests",
+        C::Amount("k8s.container.memory_request", "k8s.container.cpu_request"),
+    ),
+    object(
+        "kube_deployment_spec_replicas",
+        O::Pods(
+            "deployment",
+            "k8s.deployment.name",
+            "k8s.deployment.desired",
+        ),
+    ),
+    object(
+        "kube_deployment_status_replicas_available",
+        O::Pods(
+            "deployment",
+            "k8s.deployment.name",
+            "k8s.deployment.available",
+        ),
+    ),
+    queried(
+        "kube_statefulset_replicas",
+        O::Pods(
+            "statefulset",
+            "k8s.statefulset.name",
+            "k8s.statefulset.desired_pods",
+        ),
+    ),
+    queried(
+        "kube_statefulset_status_replicas_ready",
+        O::Pods(
+            "statefulset",
+            "k8s.statefulset.name",
+            "k8s.statefulset.ready_pods",
+        ),
+    ),
     queried(
         "kube_daemonset_status_desired_number_scheduled",
-        O::Pods("daemonset", "k8s.daemonset.name", "k8s.daemonset.desired_scheduled_nodes"),
+        O::Pods(
+            "daemonset",
+            "k8s.daemonset.name",
+            "k8s.daemonset.desired_scheduled_nodes",
+        ),
     ),
-    queried("kube_daemonset_status_number_ready", O::Pods("daemonset", "k8s.daemonset.name", "k8s.daemonset.ready_nodes")),
-    object("kube_pod_spec_volumes_persistentvolumeclaims_info", O::VolumeUser),
-    object("kubelet_volume_stats_available_bytes", O::Volume("k8s.volume.available")),
-    object("kubelet_volume_stats_capacity_bytes", O::Volume("k8s.volume.capacity")),
+    queried(
+        "kube_daemonset_status_number_ready",
+        O::Pods(
+            "daemonset",
+            "k8s.daemonset.name",
+            "k8s.daemonset.ready_nodes",
+        ),
+    ),
+    object(
+        "kube_pod_spec_volumes_persistentvolumeclaims_info",
+        O::VolumeUser,
+    ),
+    object(
+        "kubelet_volume_stats_available_bytes",
+        O::Volume("k8s.volume.available"),
+    ),
+    object(
+        "kubelet_volume_stats_capacity_bytes",
+        O::Volume("k8s.volume.capacity"),
+    ),
     queried("node_uname_info", O::NodeName),
-    queried("node_filesystem_avail_bytes", O::NodeDisk("system.filesystem.available")),
-    queried("node_filesystem_size_bytes", O::NodeDisk("system.filesystem.capacity")),
+    queried(
+        "node_filesystem_avail_bytes",
+        O::NodeDisk("system.filesystem.available"),
+    ),
+    queried(
+        "node_filesystem_size_bytes",
+        O::NodeDisk("system.filesystem.capacity"),
+    ),
     queried("pg_stat_database_numbackends", O::Store("datname")),
     queried("mysql_global_status_threads_connected", O::Store("")),
     queried("mysql_global_status_threads_running", O::Store("")),
@@ -156,14 +278,28 @@ static TABLE: &[Row] = &[
 
 /// Returns the rows of a series, each with its index in the table.
 pub(super) fn rows(series: &str) -> impl Iterator<Item = (usize, &'static Row)> {
-    TABLE.iter().enumerate().filter(move |(_, row)| row.series == series)
+    TABLE
+        .iter()
+        .enumerate()
+        .filter(move |(_, row)| row.series == series)
 }
 
-/// Returns the names of all series that are read, without duplicates. A histogram of requests has two: native histograms have no suffix.
+/// Returns the names of all series that are read, without duplicates. A histogram of requests has
+/// two: native histograms have no suffix.
 #[must_use]
 pub fn series_read() -> Vec<&'static str> {
-    let native = |row: &Row| if let Conversion::Requests(requests) = &row.becomes { Some(requests.family) } else { None };
-    let mut series: Vec<_> = TABLE.iter().flat_map(|row| [Some(row.series), native(row)]).flatten().collect();
+    let native = |row: &Row| {
+        if let Conversion::Requests(requests) = &row.becomes {
+            Some(requests.family)
+        } else {
+            None
+        }
+    };
+    let mut series: Vec<_> = TABLE
+        .iter()
+        .flat_map(|row| [Some(row.series), native(row)])
+        .flatten()
+        .collect();
     series.sort_unstable();
     series.dedup();
     series
@@ -172,5 +308,9 @@ pub fn series_read() -> Vec<&'static str> {
 /// Returns the names of the series that are also read from the query API as raw samples.
 #[must_use]
 pub fn sampled_by_query() -> Vec<&'static str> {
-    TABLE.iter().filter(|row| row.is_queried).map(|row| row.series).collect()
+    TABLE
+        .iter()
+        .filter(|row| row.is_queried)
+        .map(|row| row.series)
+        .collect()
 }

@@ -12,44 +12,83 @@ use std::collections::BTreeSet;
 /// Returns a sample at `at_s` seconds. `series` has the form `SERIES LABEL=VALUE …`.
 fn sample(series: &str, at_s: i64, value: f64) -> Signal {
     let (name, labels) = series.split_once(' ').unwrap_or((series, ""));
-    let labels = labels.split_whitespace().map(|label| label.split_once('=').unwrap());
-    let attributes = labels.chain([("__name__", name)]).map(|(label, value)| (label.to_owned(), value.to_owned())).collect();
-    let resource = Resource { service: ServiceId::new("east", "", ""), ..Resource::default() };
+    let labels = labels
+        .split_whitespace()
+        .map(|label| label.split_once('=').unwrap());
+    let attributes = labels
+        .chain([("__name__", name)])
+        .map(|(label, value)| (label.to_owned(), value.to_owned()))
+        .collect();
+    let resource = Resource {
+        service: ServiceId::new("east", "", ""),
+        ..Resource::default()
+    };
     let value = MetricValue::Gauge { value };
-    Signal::Metric(MetricPoint { resource, name: name.to_owned(), unit: String::new(), attributes, at: Timestamp(at_s * 1_000), value })
+    Signal::Metric(MetricPoint {
+        resource,
+        name: name.to_owned(),
+        unit: String::new(),
+        attributes,
+        at: Timestamp(at_s * 1_000),
+        value,
+    })
 }
 
 /// Returns the points that result from all samples, one line per point.
 fn converted(samples: &[(&str, i64, f64)]) -> Vec<String> {
     let mut exporters = Exporters::default();
-    let points = samples.iter().flat_map(|(series, at_s, value)| exporters.read(&sample(series, *at_s, *value)).unwrap());
+    let points = samples
+        .iter()
+        .flat_map(|(series, at_s, value)| exporters.read(&sample(series, *at_s, *value)).unwrap());
     points.map(|point| line(&point)).collect()
 }
 
 fn line(point: &MetricPoint) -> String {
     let resource = &point.resource;
-    let who = format!("{}/{}", resource.service.namespace, resource.pod.as_deref().unwrap_or(&resource.service.name));
-    let attributes = point.attributes.iter().chain(&resource.attributes).filter(|(name, _)| *name != "prometheus.metric");
+    let who = format!(
+        "{}/{}",
+        resource.service.namespace,
+        resource.pod.as_deref().unwrap_or(&resource.service.name)
+    );
+    let attributes = point
+        .attributes
+        .iter()
+        .chain(&resource.attributes)
+        .filter(|(name, _)| *name != "prometheus.metric");
     let reported: String = attributes.map(|(_, value)| format!(" {value}")).collect();
     let value = match &point.value {
         MetricValue::Histogram { counts, .. } => format!("{counts:?}"),
         MetricValue::Gauge { value } | MetricValue::Sum { value, .. } => format!("{value}"),
     };
-    format!("{} {} {who}{reported} {value}", point.at.0 / 1_000, point.name)
+    format!(
+        "{} {} {who}{reported} {value}",
+        point.at.0 / 1_000,
+        point.name
+    )
 }
 
-const FAST: &str = "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=200 path=/a le=0.1";
-const ALL: &str = "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=200 path=/a le=+Inf";
-const FAST_B: &str = "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=204 path=/b le=0.1";
-const ALL_B: &str = "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=204 path=/b le=+Inf";
-const ALL_FAILED: &str = "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=500 path=/b le=+Inf";
+const FAST: &str =
+    "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=200 path=/a le=0.1";
+const ALL: &str =
+    "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=200 path=/a le=+Inf";
+const FAST_B: &str =
+    "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=204 path=/b le=0.1";
+const ALL_B: &str =
+    "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=204 path=/b le=+Inf";
+const ALL_FAILED: &str =
+    "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=500 path=/b le=+Inf";
 
 #[test]
 fn passes_through_other_signals() {
-    let Signal::Metric(mut point) = sample("kube_deployment_spec_replicas", 1, 1.0) else { unreachable!() };
+    let Signal::Metric(mut point) = sample("kube_deployment_spec_replicas", 1, 1.0) else {
+        unreachable!()
+    };
     point.attributes.clear();
     assert_eq!(Exporters::default().read(&Signal::Metric(point)), None);
-    assert!(converted(&[("go_goroutines pod=cart-1", 1, 5.0)]).is_empty(), "unknown series are dropped");
+    assert!(
+        converted(&[("go_goroutines pod=cart-1", 1, 5.0)]).is_empty(),
+        "unknown series are dropped"
+    );
 }
 
 #[test]
@@ -65,7 +104,10 @@ fn buckets_come_in_any_order_and_paths_are_added_up() {
         (FAST_B, 60, 13.0),
         (FAST, 60, 103.0),
     ]);
-    assert_eq!(got, ["60 http.server.request.duration shop/cart-1 200 [6, 3]"]);
+    assert_eq!(
+        got,
+        ["60 http.server.request.duration shop/cart-1 200 [6, 3]"]
+    );
 }
 
 #[test]
@@ -86,17 +128,32 @@ fn a_bucket_that_comes_late_is_counted_late_and_never_twice() {
         (FAST, 150, 15.0),
     ]);
     let expected = [(60, "[2, 0]"), (120, "[5, 1]"), (150, "[5, 1]")];
-    assert_eq!(got, expected.map(|(at, counts)| format!("{at} http.server.request.duration shop/cart-1 200 {counts}")));
+    assert_eq!(
+        got,
+        expected.map(|(at, counts)| format!(
+            "{at} http.server.request.duration shop/cart-1 200 {counts}"
+        ))
+    );
 }
 
 #[test]
 fn counts_new_series_and_handles_restart() {
-    let mut samples: Vec<_> = [30, 60, 90].into_iter().flat_map(|at| [(FAST, at, 10.0), (ALL, at, 10.0)]).collect();
+    let mut samples: Vec<_> = [30, 60, 90]
+        .into_iter()
+        .flat_map(|at| [(FAST, at, 10.0), (ALL, at, 10.0)])
+        .collect();
     samples.extend([(ALL_FAILED, 120, 7.0), (FAST, 120, 10.0), (ALL, 120, 10.0)]);
     // The program has restarted and has not served a failure yet.
-    samples.extend([(FAST, 150, 3.0), (ALL, 150, 4.0), (FAST, 180, 3.0), (ALL, 180, 5.0)]);
+    samples.extend([
+        (FAST, 150, 3.0),
+        (ALL, 150, 4.0),
+        (FAST, 180, 3.0),
+        (ALL, 180, 5.0),
+    ]);
     let got = converted(&samples);
-    let line = |at: i64, class, counts| format!("{at} http.server.request.duration shop/cart-1 {class} {counts}");
+    let line = |at: i64, class, counts| {
+        format!("{at} http.server.request.duration shop/cart-1 {class} {counts}")
+    };
     let expected = [
         line(60, "200", "[0, 0]"),
         line(90, "200", "[0, 0]"),
@@ -110,62 +167,144 @@ fn counts_new_series_and_handles_restart() {
 
 #[test]
 fn uses_one_replica_until_it_is_silent() {
-    let a = "kube_deployment_spec_replicas namespace=shop deployment=cart job=ksm prometheus_replica=a";
-    let b = "kube_deployment_spec_replicas namespace=shop deployment=cart job=ksm prometheus_replica=b";
-    let times =
-        |samples: &[(&str, i64, f64)]| converted(samples).iter().map(|l| l.split(' ').next().unwrap().to_owned()).collect::<Vec<_>>();
-    assert_eq!(times(&[(a, 30, 2.0), (b, 40, 2.0), (a, 60, 2.0), (b, 70, 2.0), (b, 100, 2.0), (b, 160, 2.0)]), ["30", "60", "160"]);
+    let a =
+        "kube_deployment_spec_replicas namespace=shop deployment=cart job=ksm prometheus_replica=a";
+    let b =
+        "kube_deployment_spec_replicas namespace=shop deployment=cart job=ksm prometheus_replica=b";
+    let times = |samples: &[(&str, i64, f64)]| {
+        converted(samples)
+            .iter()
+            .map(|l| l.split(' ').next().unwrap().to_owned())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        times(&[
+            (a, 30, 2.0),
+            (b, 40, 2.0),
+            (a, 60, 2.0),
+            (b, 70, 2.0),
+            (b, 100, 2.0),
+            (b, 160, 2.0)
+        ]),
+        ["30", "60", "160"]
+    );
     // These servers share the targets among them.
-    let other = "kube_deployment_spec_replicas namespace=shop deployment=web job=other prometheus_replica=b";
+    let other = "kube_deployment_spec_replicas namespace=shop deployment=web job=other \
+                 prometheus_replica=b";
     assert_eq!(times(&[(a, 30, 2.0), (other, 30, 1.0)]), ["30", "30"]);
 }
 
 #[test]
 fn prefers_application_metrics_to_proxy() {
-    let proxy = "istio_request_duration_milliseconds_bucket namespace=shop reporter=destination response_code=200 le=+Inf";
+    let proxy = "istio_request_duration_milliseconds_bucket namespace=shop reporter=destination \
+                 response_code=200 le=+Inf";
     let (cart, web) = (format!("{proxy} pod=cart-1"), format!("{proxy} pod=web-1"));
     let mut samples = Vec::new();
     for at in [30, 60, 90, 120] {
-        samples.extend([(ALL, at, 10.0), (cart.as_str(), at, 10.0), (web.as_str(), at, 10.0)]);
+        samples.extend([
+            (ALL, at, 10.0),
+            (cart.as_str(), at, 10.0),
+            (web.as_str(), at, 10.0),
+        ]);
     }
     let got = converted(&samples);
-    assert_eq!(got.iter().filter(|line| line.contains("cart-1")).count(), 3, "{got:?}");
-    assert_eq!(got.iter().filter(|line| line.contains("web-1")).count(), 3, "{got:?}");
+    assert_eq!(
+        got.iter().filter(|line| line.contains("cart-1")).count(),
+        3,
+        "{got:?}"
+    );
+    assert_eq!(
+        got.iter().filter(|line| line.contains("web-1")).count(),
+        3,
+        "{got:?}"
+    );
 }
 
 #[test]
 fn a_call_names_its_callee() {
-    let call = "istio_request_duration_milliseconds_bucket namespace=shop pod=web-1 reporter=source response_code=503 \
-                destination_service_name=pay destination_service_namespace=money le=+Inf";
-    assert_eq!(converted(&[(call, 30, 9.0), (call, 60, 9.0)])[0], "60 http.client.request.duration shop/web-1 500 money/pay [0]");
+    let call = "istio_request_duration_milliseconds_bucket namespace=shop pod=web-1 \
+                reporter=source response_code=503 destination_service_name=pay \
+                destination_service_namespace=money le=+Inf";
+    assert_eq!(
+        converted(&[(call, 30, 9.0), (call, 60, 9.0)])[0],
+        "60 http.client.request.duration shop/web-1 500 money/pay [0]"
+    );
 }
 
 #[test]
 fn restart_includes_reason_in_either_order() {
-    let restarts = "kube_pod_container_status_restarts_total namespace=shop pod=cart-1 container=cart";
-    let ended = "kube_pod_container_status_last_terminated_reason namespace=shop pod=cart-1 container=cart reason=OOMKilled";
-    let expected = ["30 k8s.container.restarts shop/cart-1 cart 4", "60 k8s.container.restarts shop/cart-1 cart OOMKilled 5"];
-    assert_eq!(converted(&[(restarts, 30, 4.0), (restarts, 60, 5.0), (ended, 60, 1.0)]), expected);
-    assert_eq!(converted(&[(restarts, 30, 4.0), (ended, 60, 1.0), (restarts, 60, 5.0)]), expected);
-    let without = converted(&[(restarts, 30, 4.0), (restarts, 60, 5.0), (restarts, 90, 5.0)]);
-    assert_eq!(without[1], "60 k8s.container.restarts shop/cart-1 cart 5", "no reason came with it");
+    let restarts =
+        "kube_pod_container_status_restarts_total namespace=shop pod=cart-1 container=cart";
+    let ended = "kube_pod_container_status_last_terminated_reason namespace=shop pod=cart-1 \
+                 container=cart reason=OOMKilled";
+    let expected = [
+        "30 k8s.container.restarts shop/cart-1 cart 4",
+        "60 k8s.container.restarts shop/cart-1 cart OOMKilled 5",
+    ];
+    assert_eq!(
+        converted(&[(restarts, 30, 4.0), (restarts, 60, 5.0), (ended, 60, 1.0)]),
+        expected
+    );
+    assert_eq!(
+        converted(&[(restarts, 30, 4.0), (ended, 60, 1.0), (restarts, 60, 5.0)]),
+        expected
+    );
+    let without = converted(&[
+        (restarts, 30, 4.0),
+        (restarts, 60, 5.0),
+        (restarts, 90, 5.0),
+    ]);
+    assert_eq!(
+        without[1], "60 k8s.container.restarts shop/cart-1 cart 5",
+        "no reason came with it"
+    );
 }
 
 #[test]
 fn converts_container_series() {
     let got = converted(&[
-        ("container_memory_working_set_bytes namespace=shop pod=cart-1 container=cart", 30, 300.0),
-        ("container_memory_working_set_bytes namespace=shop pod=cart-1", 30, 999.0),
-        ("container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart cpu=total", 30, 100.0),
-        ("container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart cpu=total", 60, 115.0),
-        ("container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart cpu=total", 90, 1.0),
         (
-            "kube_pod_container_resource_limits exported_namespace=shop exported_pod=cart-1 exported_container=cart namespace=monitoring pod=ksm-1 container=ksm resource=memory",
+            "container_memory_working_set_bytes namespace=shop pod=cart-1 container=cart",
+            30,
+            300.0,
+        ),
+        (
+            "container_memory_working_set_bytes namespace=shop pod=cart-1",
+            30,
+            999.0,
+        ),
+        (
+            "container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart cpu=total",
+            30,
+            100.0,
+        ),
+        (
+            "container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart cpu=total",
+            60,
+            115.0,
+        ),
+        (
+            "container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart cpu=total",
+            90,
+            1.0,
+        ),
+        (
+            "kube_pod_container_resource_limits exported_namespace=shop exported_pod=cart-1 \
+             exported_container=cart namespace=monitoring pod=ksm-1 container=ksm resource=memory",
             60,
             400.0,
         ),
-        ("kube_pod_container_status_waiting_reason namespace=shop pod=cart-1 container=cart reason=CrashLoopBackOff", 60, 1.0),
-        ("kube_pod_container_status_ready namespace=shop pod=cart-1 container=cart", 60, 0.0),
+        (
+            "kube_pod_container_status_waiting_reason namespace=shop pod=cart-1 container=cart \
+             reason=CrashLoopBackOff",
+            60,
+            1.0,
+        ),
+        (
+            "kube_pod_container_status_ready namespace=shop pod=cart-1 container=cart",
+            60,
+            0.0,
+        ),
     ]);
     let expected = [
         "30 container.memory.working_set shop/cart-1 cart 300",
@@ -179,23 +318,75 @@ fn converts_container_series() {
 #[test]
 fn volumes_belong_to_the_pods_that_use_them_and_disks_to_their_node() {
     let got = converted(&[
-        ("kubelet_volume_stats_available_bytes namespace=shop persistentvolumeclaim=data", 30, 60.0),
-        ("kube_pod_spec_volumes_persistentvolumeclaims_info namespace=shop persistentvolumeclaim=data pod=db-0", 30, 1.0),
-        ("kubelet_volume_stats_available_bytes namespace=shop persistentvolumeclaim=data", 60, 50.0),
-        ("node_uname_info instance=10.0.0.5:9100 nodename=worker-1", 60, 1.0),
-        ("node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 mountpoint=/", 60, 7.0),
-        ("node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda2 fstype=vfat mountpoint=/boot/efi", 60, 0.0),
-        ("node_filesystem_avail_bytes instance=10.0.0.5:9100 device=tmpfs fstype=tmpfs mountpoint=/tmp", 60, 0.0),
+        (
+            "kubelet_volume_stats_available_bytes namespace=shop persistentvolumeclaim=data",
+            30,
+            60.0,
+        ),
+        (
+            "kube_pod_spec_volumes_persistentvolumeclaims_info namespace=shop \
+             persistentvolumeclaim=data pod=db-0",
+            30,
+            1.0,
+        ),
+        (
+            "kubelet_volume_stats_available_bytes namespace=shop persistentvolumeclaim=data",
+            60,
+            50.0,
+        ),
+        (
+            "node_uname_info instance=10.0.0.5:9100 nodename=worker-1",
+            60,
+            1.0,
+        ),
+        (
+            "node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 \
+             mountpoint=/",
+            60,
+            7.0,
+        ),
+        (
+            "node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda2 fstype=vfat \
+             mountpoint=/boot/efi",
+            60,
+            0.0,
+        ),
+        (
+            "node_filesystem_avail_bytes instance=10.0.0.5:9100 device=tmpfs fstype=tmpfs \
+             mountpoint=/tmp",
+            60,
+            0.0,
+        ),
     ]);
-    assert_eq!(got, ["60 k8s.volume.available shop/db-0 data 50", "60 system.filesystem.available /Node/worker-1 / 7"]);
+    assert_eq!(
+        got,
+        [
+            "60 k8s.volume.available shop/db-0 data 50",
+            "60 system.filesystem.available /Node/worker-1 / 7"
+        ]
+    );
 }
 
 #[test]
 fn databases_and_queues_belong_to_the_server_that_the_exporter_names() {
     let got = converted(&[
-        ("pg_stat_database_numbackends namespace=shop pod=db-0 datname=orders", 30, 5.0),
-        ("pg_stat_database_numbackends namespace=monitoring pod=exporter-1 server=db.shop:5432 datname=orders", 30, 6.0),
-        ("kafka_consumergroup_lag_sum namespace=shop pod=exporter-1 consumergroup=invoice topic=orders", 30, 7.0),
+        (
+            "pg_stat_database_numbackends namespace=shop pod=db-0 datname=orders",
+            30,
+            5.0,
+        ),
+        (
+            "pg_stat_database_numbackends namespace=monitoring pod=exporter-1 server=db.shop:5432 \
+             datname=orders",
+            30,
+            6.0,
+        ),
+        (
+            "kafka_consumergroup_lag_sum namespace=shop pod=exporter-1 consumergroup=invoice \
+             topic=orders",
+            30,
+            7.0,
+        ),
     ]);
     let expected = [
         "30 pg_stat_database_numbackends shop/db-0 orders 5",
@@ -208,31 +399,66 @@ fn databases_and_queues_belong_to_the_server_that_the_exporter_names() {
 #[test]
 fn burn_rates_of_both_generators_are_read() {
     let got = converted(&[
-        ("slo:current_burn_rate:ratio sloth_service=cart sloth_slo=availability", 30, 3.0),
-        ("pyrra_objective slo=cart-errors namespace=shop service=cart", 30, 0.99),
-        ("pyrra_requests:rate5m slo=cart-errors namespace=shop service=cart", 30, 50.0),
-        ("pyrra_errors:rate5m slo=cart-errors namespace=shop service=cart", 30, 2.0),
+        (
+            "slo:current_burn_rate:ratio sloth_service=cart sloth_slo=availability",
+            30,
+            3.0,
+        ),
+        (
+            "pyrra_objective slo=cart-errors namespace=shop service=cart",
+            30,
+            0.99,
+        ),
+        (
+            "pyrra_requests:rate5m slo=cart-errors namespace=shop service=cart",
+            30,
+            50.0,
+        ),
+        (
+            "pyrra_errors:rate5m slo=cart-errors namespace=shop service=cart",
+            30,
+            2.0,
+        ),
     ]);
-    assert_eq!(got[0], "30 slo.burn_rate /cart availability slo:current_burn_rate:ratio 3");
-    assert!(got[1].starts_with("30 slo.burn_rate shop/cart cart-errors pyrra_errors:rate5m 4.0") || got[1].contains(" 3.99"), "{got:?}");
+    assert_eq!(
+        got[0],
+        "30 slo.burn_rate /cart availability slo:current_burn_rate:ratio 3"
+    );
+    assert!(
+        got[1].starts_with("30 slo.burn_rate shop/cart cart-errors pyrra_errors:rate5m 4.0")
+            || got[1].contains(" 3.99"),
+        "{got:?}"
+    );
     assert_eq!(got.len(), 2);
 }
 
 #[test]
 fn every_series_that_is_queried_is_read() {
     let read = series_read();
-    assert!(sampled_by_query().iter().all(|series| read.contains(series)));
+    assert!(
+        sampled_by_query()
+            .iter()
+            .all(|series| read.contains(series))
+    );
     assert!(read.len() > 30 && !read.contains(&"up"));
 }
 
-/// Passes the same exposed values to a detector ten times, every 30 s, and returns the services and symptoms that it reports.
+/// Passes the same exposed values to a detector ten times, every 30 s, and returns the services and
+/// symptoms that it reports.
 fn watched(detector: &mut Detector, exposed: &[(&str, f64)]) -> BTreeSet<(String, Symptom)> {
     let mut exporters = Exporters::default();
     let mut reported = BTreeSet::new();
     for at_s in (0..10).map(|scrape| 1_000 + 30 * scrape) {
-        let points = exposed.iter().flat_map(|(series, value)| exporters.read(&sample(series, at_s, *value)).unwrap());
+        let points = exposed
+            .iter()
+            .flat_map(|(series, value)| exporters.read(&sample(series, at_s, *value)).unwrap());
         points.for_each(|point| detector.observe(&Signal::Metric(point)));
-        reported.extend(detector.tick(Timestamp(at_s * 1_000)).into_iter().map(|one| (one.service.to_string(), one.symptom)));
+        reported.extend(
+            detector
+                .tick(Timestamp(at_s * 1_000))
+                .into_iter()
+                .map(|one| (one.service.to_string(), one.symptom)),
+        );
     }
     reported
 }
@@ -243,33 +469,81 @@ fn detects_full_node_disk_and_missing_pods() {
     let reported = watched(
         &mut detector,
         &[
-            ("node_uname_info instance=10.0.0.5:9100 nodename=worker-1", 1.0),
-            ("node_filesystem_size_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 mountpoint=/", 100.0),
-            ("node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 mountpoint=/", 3.0),
-            ("kube_statefulset_replicas namespace=shop statefulset=db", 3.0),
-            ("kube_statefulset_status_replicas_ready namespace=shop statefulset=db", 2.0),
-            ("kube_daemonset_status_desired_number_scheduled namespace=shop daemonset=agent", 4.0),
-            ("kube_daemonset_status_number_ready namespace=shop daemonset=agent", 4.0),
+            (
+                "node_uname_info instance=10.0.0.5:9100 nodename=worker-1",
+                1.0,
+            ),
+            (
+                "node_filesystem_size_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 \
+                 mountpoint=/",
+                100.0,
+            ),
+            (
+                "node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 \
+                 mountpoint=/",
+                3.0,
+            ),
+            (
+                "kube_statefulset_replicas namespace=shop statefulset=db",
+                3.0,
+            ),
+            (
+                "kube_statefulset_status_replicas_ready namespace=shop statefulset=db",
+                2.0,
+            ),
+            (
+                "kube_daemonset_status_desired_number_scheduled namespace=shop daemonset=agent",
+                4.0,
+            ),
+            (
+                "kube_daemonset_status_number_ready namespace=shop daemonset=agent",
+                4.0,
+            ),
         ],
     );
-    let expected = [("east//Node/worker-1", Symptom::DiskFilling), ("east/shop/StatefulSet/db", Symptom::ReplicasUnavailable)];
-    assert_eq!(reported, expected.map(|(service, symptom)| (service.to_owned(), symptom)).into());
+    let expected = [
+        ("east//Node/worker-1", Symptom::DiskFilling),
+        ("east/shop/StatefulSet/db", Symptom::ReplicasUnavailable),
+    ];
+    assert_eq!(
+        reported,
+        expected
+            .map(|(service, symptom)| (service.to_owned(), symptom))
+            .into()
+    );
 }
 
 #[test]
 fn an_objective_counts_for_the_workload_that_it_names() {
     let mut detector = Detector::new(DetectionSettings::default());
     let cart = ServiceId::new("east", "shop", "cart");
-    detector.register_workload(WorkloadNames { workload: cart.clone(), aliases: ["cart".to_owned()].into(), ..WorkloadNames::default() });
+    detector.register_workload(WorkloadNames {
+        workload: cart.clone(),
+        aliases: ["cart".to_owned()].into(),
+        ..WorkloadNames::default()
+    });
     let reported = watched(
         &mut detector,
         &[
-            ("slo:current_burn_rate:ratio sloth_service=cart sloth_slo=latency", 3.0),
-            ("slo:current_burn_rate:ratio sloth_service=cart sloth_slo=errors", 14.0),
-            ("slo:current_burn_rate:ratio sloth_service=a-team sloth_slo=errors", 50.0),
+            (
+                "slo:current_burn_rate:ratio sloth_service=cart sloth_slo=latency",
+                3.0,
+            ),
+            (
+                "slo:current_burn_rate:ratio sloth_service=cart sloth_slo=errors",
+                14.0,
+            ),
+            (
+                "slo:current_burn_rate:ratio sloth_service=a-team sloth_slo=errors",
+                50.0,
+            ),
         ],
     );
-    assert_eq!(reported, BTreeSet::new(), "a burn rate only raises the severity");
+    assert_eq!(
+        reported,
+        BTreeSet::new(),
+        "a burn rate only raises the severity"
+    );
     assert_eq!(detector.burn_rate(&cart, Timestamp(1_270_000)), Some(14.0));
     assert_eq!(detector.services().collect::<Vec<_>>(), [&cart]);
     assert_eq!(detector.unattributed().count(), 0);

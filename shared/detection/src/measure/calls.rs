@@ -66,7 +66,12 @@ const S: f64 = 1_000.0;
 const MS: f64 = 1.0;
 
 const TABLE: [Row; 23] = [
-    ("http.server.request.duration", Side::Served, Source::Http, S),
+    (
+        "http.server.request.duration",
+        Side::Served,
+        Source::Http,
+        S,
+    ),
     ("http.client.request.duration", Side::Sent, Source::Http, S),
     ("http.server.duration", Side::Served, Source::HttpOld, MS),
     ("http.client.duration", Side::Sent, Source::HttpOld, MS),
@@ -74,37 +79,126 @@ const TABLE: [Row; 23] = [
     ("rpc.client.duration", Side::Sent, Source::Rpc, MS),
     ("rpc.server.call.duration", Side::Served, Source::Rpc, S),
     ("rpc.client.call.duration", Side::Sent, Source::Rpc, S),
-    ("messaging.process.duration", Side::Served, Source::Messages, S),
-    ("messaging.client.operation.duration", Side::Sent, Source::Messages, S),
-    ("messaging.publish.duration", Side::Sent, Source::Messages, S),
-    ("db.client.operation.duration", Side::Sent, Source::Database, S),
+    (
+        "messaging.process.duration",
+        Side::Served,
+        Source::Messages,
+        S,
+    ),
+    (
+        "messaging.client.operation.duration",
+        Side::Sent,
+        Source::Messages,
+        S,
+    ),
+    (
+        "messaging.publish.duration",
+        Side::Sent,
+        Source::Messages,
+        S,
+    ),
+    (
+        "db.client.operation.duration",
+        Side::Sent,
+        Source::Database,
+        S,
+    ),
     // Celery's workers.
-    ("flower.task.runtime.seconds", Side::Served, Source::Messages, S),
+    (
+        "flower.task.runtime.seconds",
+        Side::Served,
+        Source::Messages,
+        S,
+    ),
     // Prometheus clients, and OpenTelemetry by way of Prometheus.
-    ("http_server_request_duration_seconds", Side::Served, Source::Http, S),
-    ("http_client_request_duration_seconds", Side::Sent, Source::Http, S),
-    ("http_request_duration_seconds", Side::Served, Source::Http, S),
+    (
+        "http_server_request_duration_seconds",
+        Side::Served,
+        Source::Http,
+        S,
+    ),
+    (
+        "http_client_request_duration_seconds",
+        Side::Sent,
+        Source::Http,
+        S,
+    ),
+    (
+        "http_request_duration_seconds",
+        Side::Served,
+        Source::Http,
+        S,
+    ),
     // Micrometer.
-    ("http_server_requests_seconds", Side::Served, Source::Http, S),
+    (
+        "http_server_requests_seconds",
+        Side::Served,
+        Source::Http,
+        S,
+    ),
     ("http.server.requests", Side::Served, Source::Http, MS),
-    ("envoy_cluster_upstream_rq_time", Side::Sent, Source::Proxy, MS),
-    ("traces.span.metrics.duration", Side::Served, Source::SpanMetrics, MS),
-    ("traces_span_metrics_duration_milliseconds", Side::Served, Source::SpanMetrics, MS),
-    ("traces_service_graph_request_server", Side::Served, Source::ServiceGraph, S),
-    ("traces_service_graph_request_client", Side::Sent, Source::ServiceGraph, S),
+    (
+        "envoy_cluster_upstream_rq_time",
+        Side::Sent,
+        Source::Proxy,
+        MS,
+    ),
+    (
+        "traces.span.metrics.duration",
+        Side::Served,
+        Source::SpanMetrics,
+        MS,
+    ),
+    (
+        "traces_span_metrics_duration_milliseconds",
+        Side::Served,
+        Source::SpanMetrics,
+        MS,
+    ),
+    (
+        "traces_service_graph_request_server",
+        Side::Served,
+        Source::ServiceGraph,
+        S,
+    ),
+    (
+        "traces_service_graph_request_client",
+        Side::Sent,
+        Source::ServiceGraph,
+        S,
+    ),
 ];
 
 /// Attributes with the status code of HTTP, in their spellings.
-const HTTP_STATUS: [&str; 7] =
-    ["http.response.status_code", "http.status_code", "http_response_status_code", "http_status_code", "status_code", "status", "code"];
+const HTTP_STATUS: [&str; 7] = [
+    "http.response.status_code",
+    "http.status_code",
+    "http_response_status_code",
+    "http_status_code",
+    "status_code",
+    "status",
+    "code",
+];
 /// Codes of gRPC that are the callee's fault, as numbers and by name.
-const GRPC_FAILURES: [(&str, &str); 6] =
-    [("2", "UNKNOWN"), ("4", "DEADLINE_EXCEEDED"), ("12", "UNIMPLEMENTED"), ("13", "INTERNAL"), ("14", "UNAVAILABLE"), ("15", "DATA_LOSS")];
+const GRPC_FAILURES: [(&str, &str); 6] = [
+    ("2", "UNKNOWN"),
+    ("4", "DEADLINE_EXCEEDED"),
+    ("12", "UNIMPLEMENTED"),
+    ("13", "INTERNAL"),
+    ("14", "UNAVAILABLE"),
+    ("15", "DATA_LOSS"),
+];
 
 pub(super) fn calls(point: &MetricPoint) -> Option<Calls<'_>> {
-    let (_, side, source, ms) = TABLE.iter().copied().find(|(name, ..)| *name == point.name)?;
+    let (_, side, source, ms) = TABLE
+        .iter()
+        .copied()
+        .find(|(name, ..)| *name == point.name)?;
     // Waiting for messages is not a call.
-    let waits = point.attributes.get("messaging.operation.type").is_some_and(|operation| operation == "receive");
+    let waits = point
+        .attributes
+        .get("messaging.operation.type")
+        .is_some_and(|operation| operation == "receive");
     if waits || matches!(point.value, MetricValue::Gauge { .. }) {
         return None;
     }
@@ -128,7 +222,13 @@ pub(super) fn calls(point: &MetricPoint) -> Option<Calls<'_>> {
         "ns" => 0.000_001,
         _ => ms,
     };
-    Some(Calls { side, source, peer, failed, to_ms })
+    Some(Calls {
+        side,
+        source,
+        peer,
+        failed,
+        to_ms,
+    })
 }
 
 fn side_of_spans(kind: &str) -> Option<Side> {
@@ -141,12 +241,24 @@ fn side_of_spans(kind: &str) -> Option<Side> {
 
 /// Returns whether the status indicates a failure of the callee, or `None` if there is no status.
 pub(super) fn failed(attributes: &BTreeMap<String, String>) -> Option<bool> {
-    let get = |key: &str| attributes.get(key).map(String::as_str).filter(|text| !text.is_empty());
-    if let Some(code) = HTTP_STATUS.iter().find_map(|key| get(key)?.parse::<u16>().ok()) {
+    let get = |key: &str| {
+        attributes
+            .get(key)
+            .map(String::as_str)
+            .filter(|text| !text.is_empty())
+    };
+    if let Some(code) = HTTP_STATUS
+        .iter()
+        .find_map(|key| get(key)?.parse::<u16>().ok())
+    {
         return Some(code >= 500);
     }
     if let Some(code) = get("rpc.grpc.status_code").or_else(|| get("rpc.response.status_code")) {
-        return Some(GRPC_FAILURES.iter().any(|(number, name)| code == *number || code.eq_ignore_ascii_case(name)));
+        return Some(
+            GRPC_FAILURES
+                .iter()
+                .any(|(number, name)| code == *number || code.eq_ignore_ascii_case(name)),
+        );
     }
     if let Some(status) = get("status.code").or_else(|| get("failed")) {
         return Some(matches!(status, "STATUS_CODE_ERROR" | "true"));
@@ -165,13 +277,27 @@ pub(crate) struct GraphSides<'a> {
 impl<'a> GraphSides<'a> {
     /// Returns the side that took the measurement.
     pub(crate) const fn measured(self) -> &'a str {
-        if self.by_client { self.client } else { self.server }
+        if self.by_client {
+            self.client
+        } else {
+            self.server
+        }
     }
 }
 
 /// The sides of a point of the servicegraph connector; `None` for any other.
 pub(crate) fn graph_sides(point: &MetricPoint) -> Option<GraphSides<'_>> {
     let view = point.name.strip_prefix("traces_service_graph_request_")?;
-    let side = |key: &str| point.attributes.get(key).map(String::as_str).filter(|name| !name.is_empty());
-    Some(GraphSides { client: side("client")?, server: side("server")?, by_client: view.starts_with("client") })
+    let side = |key: &str| {
+        point
+            .attributes
+            .get(key)
+            .map(String::as_str)
+            .filter(|name| !name.is_empty())
+    };
+    Some(GraphSides {
+        client: side("client")?,
+        server: side("server")?,
+        by_client: view.starts_with("client"),
+    })
 }

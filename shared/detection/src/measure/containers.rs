@@ -1,12 +1,15 @@
-//! Containers, as the Collector's receivers kubeletstats and k8s_cluster report them, in their own spelling and in that of the semantic
-//! conventions.
+//! Containers, as the Collector's receivers kubeletstats and k8s_cluster report them, in their own
+//! spelling and in that of the semantic conventions.
 
 use super::{Mapping, Measure as M};
 use picket_core::signal::MetricPoint;
 
 pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
     let measure = match point.name.as_str() {
-        "container.cpu.usage" | "k8s.pod.cpu.usage" | "container.cpu.utilization" | "k8s.pod.cpu.utilization" => M::CpuUse,
+        "container.cpu.usage"
+        | "k8s.pod.cpu.usage"
+        | "container.cpu.utilization"
+        | "k8s.pod.cpu.utilization" => M::CpuUse,
         "container.cpu.time" | "k8s.pod.cpu.time" => M::CpuTime,
         "k8s.container.cpu_limit" | "k8s.container.cpu.limit" => M::CpuLimit,
         "k8s.container.cpu_request" | "k8s.container.cpu.request" => M::CpuRequest,
@@ -25,12 +28,24 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
     Mapping::plain(measure)
 }
 
-/// The kernel acts on the working set. The other metrics of these emitters vary without affecting users.
+/// The kernel acts on the working set. The other metrics of these emitters vary without affecting
+/// users.
 fn is_redundant(name: &str) -> bool {
-    let rest = name.strip_prefix("container.").or_else(|| name.strip_prefix("k8s.pod."));
+    let rest = name
+        .strip_prefix("container.")
+        .or_else(|| name.strip_prefix("k8s.pod."));
     rest.is_some_and(|rest| {
-        matches!(rest, "memory.usage" | "memory.rss" | "memory.page_faults" | "memory.major_page_faults" | "phase" | "uptime")
-            || rest.starts_with("network.")
+        matches!(
+            rest,
+            "memory.usage"
+                | "memory.rss"
+                | "memory.page_faults"
+                | "memory.major_page_faults"
+                | "phase"
+                | "uptime"
+        ) || rest.starts_with("network.")
             || rest.ends_with("_utilization")
-    }) || ["k8s.node.", "k8s.namespace.", "k8s.container."].iter().any(|beginning| name.starts_with(beginning))
+    }) || ["k8s.node.", "k8s.namespace.", "k8s.container."]
+        .iter()
+        .any(|beginning| name.starts_with(beginning))
 }

@@ -1,4 +1,5 @@
-//! Recognises error logs. Collectors that read log files send no severity, so the level is parsed from the line.
+//! Recognises error logs. Collectors that read log files send no severity, so the level is parsed
+//! from the line.
 
 use picket_core::signal::LogRecord;
 
@@ -7,8 +8,21 @@ const SEVERITY_ERROR: u8 = 17;
 /// Number of leading words searched for a level, which may follow the time, process and thread.
 const WORDS: usize = 7;
 
-const ERRORS: [&str; 13] =
-    ["error", "err", "eror", "fatal", "critical", "crit", "severe", "panic", "emerg", "emergency", "alert", "fail", "dpanic"];
+const ERRORS: [&str; 13] = [
+    "error",
+    "err",
+    "eror",
+    "fatal",
+    "critical",
+    "crit",
+    "severe",
+    "panic",
+    "emerg",
+    "emergency",
+    "alert",
+    "fail",
+    "dpanic",
+];
 const OTHERS: [&str; 16] = [
     "info",
     "information",
@@ -29,8 +43,15 @@ const OTHERS: [&str; 16] = [
 ];
 /// Names of the field that holds the level.
 const FIELDS: [&str; 5] = ["level", "severity", "lvl", "levelname", "loglevel"];
-/// How uncaught exceptions begin. The lines after them have no level, and so a stack trace counts once.
-const UNCAUGHT: [&str; 5] = ["Traceback (most recent call last)", "panic:", "Exception in thread", "Unhandled exception", "Uncaught "];
+/// How uncaught exceptions begin. The lines after them have no level, and so a stack trace counts
+/// once.
+const UNCAUGHT: [&str; 5] = [
+    "Traceback (most recent call last)",
+    "panic:",
+    "Exception in thread",
+    "Unhandled exception",
+    "Uncaught ",
+];
 
 #[must_use]
 pub fn is_error(log: &LogRecord) -> bool {
@@ -47,7 +68,10 @@ pub fn is_error(log: &LogRecord) -> bool {
     if line.starts_with('{') {
         return false;
     }
-    let words = line.split([' ', '\t', '|']).filter(|word| !word.is_empty()).take(WORDS);
+    let words = line
+        .split([' ', '\t', '|'])
+        .filter(|word| !word.is_empty())
+        .take(WORDS);
     words.filter_map(level_of_word).next().unwrap_or(false)
 }
 
@@ -66,27 +90,41 @@ fn value_of<'a>(line: &'a str, field: &str) -> Option<&'a str> {
     Some(value.split(['"', ' ', ',', '}']).next().unwrap_or(value))
 }
 
-/// Returns whether a level is an error, or `None` if it is not a level. Bunyan and Pino use numbers, where 50 is an error.
+/// Returns whether a level is an error, or `None` if it is not a level. Bunyan and Pino use
+/// numbers, where 50 is an error.
 fn is_level_of_error(level: &str) -> Option<bool> {
     if let Ok(number) = level.parse::<u32>() {
         return Some((50..=60).contains(&number));
     }
     let is_one_of = |levels: &[&str]| levels.iter().any(|known| level.eq_ignore_ascii_case(known));
-    if is_one_of(&ERRORS) { Some(true) } else { is_one_of(&OTHERS).then_some(false) }
+    if is_one_of(&ERRORS) {
+        Some(true)
+    } else {
+        is_one_of(&OTHERS).then_some(false)
+    }
 }
 
 fn level_of_word(word: &str) -> Option<bool> {
     // The gateway removes the escape character from colour codes, leaving `[31mERROR`.
-    let word = word.strip_prefix('[').and_then(|rest| rest.split_once('m')).filter(|(n, _)| is_colour(n)).map_or(word, |(_, rest)| rest);
+    let word = word
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once('m'))
+        .filter(|(n, _)| is_colour(n))
+        .map_or(word, |(_, rest)| rest);
     let is_klog = word.len() == 5 && word.as_bytes()[1..].iter().all(u8::is_ascii_digit);
     if is_klog && matches!(word.as_bytes()[0], b'I' | b'W' | b'E' | b'F') {
         return Some(matches!(word.as_bytes()[0], b'E' | b'F'));
     }
     let level = word.trim_matches(|c: char| !c.is_ascii_alphabetic());
     // The word "error" within a sentence is not a level.
-    let stands_out =
-        level.len() > 2 && (level.bytes().all(|b| b.is_ascii_uppercase()) || (level.len() < word.len() && !word.ends_with(['.', ','])));
-    if stands_out { is_level_of_error(level) } else { None }
+    let stands_out = level.len() > 2
+        && (level.bytes().all(|b| b.is_ascii_uppercase())
+            || (level.len() < word.len() && !word.ends_with(['.', ','])));
+    if stands_out {
+        is_level_of_error(level)
+    } else {
+        None
+    }
 }
 
 fn is_colour(text: &str) -> bool {
@@ -101,7 +139,13 @@ mod tests {
 
     fn says(body: &str, severity: u8) -> bool {
         let attributes = std::collections::BTreeMap::new();
-        is_error(&LogRecord { resource: Resource::default(), at: Timestamp(0), severity, body: body.to_owned(), attributes })
+        is_error(&LogRecord {
+            resource: Resource::default(),
+            at: Timestamp(0),
+            severity,
+            body: body.to_owned(),
+            attributes,
+        })
     }
 
     #[test]
@@ -112,16 +156,28 @@ mod tests {
             (r#"{"level":50,"msg":"x"}"#, true),
             ("ts=1 level=error msg=x", true),
             ("ts=1 level=info msg=\"an error: none\"", false),
-            ("2026-12-18 00:58:02.311 UTC [71] ERROR:  could not extend file", true),
-            ("2026-12-18 00:58:02.311 UTC [71] HINT:  Check free disk space.", false),
-            ("2026-12-18 10:00:00,123 [main] ERROR com.shop.Pay - refused", true),
+            (
+                "2026-12-18 00:58:02.311 UTC [71] ERROR:  could not extend file",
+                true,
+            ),
+            (
+                "2026-12-18 00:58:02.311 UTC [71] HINT:  Check free disk space.",
+                false,
+            ),
+            (
+                "2026-12-18 10:00:00,123 [main] ERROR com.shop.Pay - refused",
+                true,
+            ),
             ("E1218 10:00:00.000000       1 main.go:10] it broke", true),
             ("I1218 10:00:00.000000       1 main.go:10] it works", false),
             (" [31mERROR [0m  cache is cold", true),
             ("fail: Microsoft.Hosting.Lifetime[0]", true),
             ("Traceback (most recent call last):", true),
             ("  File \"/app/checkout.py\", line 88, in pay", false),
-            ("ConnectionRefusedError: [Errno 111] Connection refused", false),
+            (
+                "ConnectionRefusedError: [Errno 111] Connection refused",
+                false,
+            ),
             ("there was no error today", false),
             ("INFO  an ERROR page was served", false),
             ("", false),
@@ -129,6 +185,9 @@ mod tests {
         ] {
             assert_eq!(says(body, 0), expected, "{body}");
         }
-        assert!(says("INFO so it says", 17) && !says("ERROR so it says", 9), "a severity that was sent counts");
+        assert!(
+            says("INFO so it says", 17) && !says("ERROR so it says", 9),
+            "a severity that was sent counts"
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! Maps the names, units and attributes of all emitters to a short list of measures.
 //!
-//! Later steps of detection use only these measures. The names come from the emitters' documentation and from recordings.
+//! Later steps of detection use only these measures. The names come from the emitters'
+//! documentation and from recordings.
 
 mod calls;
 mod containers;
@@ -86,7 +87,8 @@ pub enum Measure {
 }
 
 impl Measure {
-    /// Returns true if the measure adds detail to an incident but does not indicate a fault by itself.
+    /// Returns true if the measure adds detail to an incident but does not indicate a fault by
+    /// itself.
     #[must_use]
     pub const fn supports(self) -> bool {
         matches!(
@@ -149,7 +151,12 @@ pub fn meaning(point: &MetricPoint) -> Meaning<'_> {
                 MetricValue::Histogram { sum, .. } => sum,
             };
             let value = value * factor(&point.unit, measure);
-            Meaning::Reading(Reading { measure, value, object, whole_pod: point.name.starts_with("k8s.pod.") })
+            Meaning::Reading(Reading {
+                measure,
+                value,
+                object,
+                whole_pod: point.name.starts_with("k8s.pod."),
+            })
         }
     }
 }
@@ -167,13 +174,22 @@ impl Mapping<'_> {
 
 /// An attribute of the point, or else of its resource.
 fn attribute<'a>(point: &'a MetricPoint, keys: &[&str]) -> Option<&'a str> {
-    let of = |key: &&str| point.attributes.get(*key).or_else(|| point.resource.attributes.get(*key)).map(String::as_str);
+    let of = |key: &&str| {
+        point
+            .attributes
+            .get(*key)
+            .or_else(|| point.resource.attributes.get(*key))
+            .map(String::as_str)
+    };
     keys.iter().find_map(of).filter(|text| !text.is_empty())
 }
 
 /// Returns the factor that converts `unit` to the unit of the measure.
 fn factor(unit: &str, measure: Measure) -> f64 {
-    let is_time = matches!(measure, Measure::CpuTime | Measure::CertificateLeft | Measure::RuntimePause);
+    let is_time = matches!(
+        measure,
+        Measure::CpuTime | Measure::CertificateLeft | Measure::RuntimePause
+    );
     match unit {
         "ms" if is_time => 1e-3,
         "us" if is_time => 1e-6,

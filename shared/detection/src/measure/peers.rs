@@ -25,13 +25,28 @@ pub enum Peer<'a> {
 impl<'a> Peer<'a> {
     /// The peer that a client's attributes name.
     pub(super) fn of(attributes: &'a BTreeMap<String, String>) -> Option<Self> {
-        let get = |key: &str| attributes.get(key).map(String::as_str).filter(|text| !text.is_empty());
+        let get = |key: &str| {
+            attributes
+                .get(key)
+                .map(String::as_str)
+                .filter(|text| !text.is_empty())
+        };
         if let Some(service) = get("peer.service").or_else(|| get("service.peer.name")) {
             return Some(Self::Service(service));
         }
-        let by_url = || get("url.full").or_else(|| get("http.url")).and_then(host_of_url);
-        let by_host = || HOSTS.iter().find_map(|(host, port)| Some(Self::Host(get(host)?, get(port).unwrap_or_default())));
-        by_host().or_else(by_url).or_else(|| get("http.host").map(split_port))
+        let by_url = || {
+            get("url.full")
+                .or_else(|| get("http.url"))
+                .and_then(host_of_url)
+        };
+        let by_host = || {
+            HOSTS.iter().find_map(|(host, port)| {
+                Some(Self::Host(get(host)?, get(port).unwrap_or_default()))
+            })
+        };
+        by_host()
+            .or_else(by_url)
+            .or_else(|| get("http.host").map(split_port))
     }
 
     /// Returns the callee's name, or `None` for local calls and telemetry exports.
@@ -55,18 +70,27 @@ pub(crate) fn probed_host(point: &MetricPoint) -> Option<&str> {
 }
 
 fn is_own(host: &str) -> bool {
-    host == "localhost" || host == "::1" || host.starts_with("127.") || host.starts_with('/') || host == "0.0.0.0"
+    host == "localhost"
+        || host == "::1"
+        || host.starts_with("127.")
+        || host.starts_with('/')
+        || host == "0.0.0.0"
 }
 
 fn host_of_url(url: &str) -> Option<Peer<'_>> {
     let (_, rest) = url.split_once("://")?;
     let authority = rest.split(['/', '?', '#']).next()?;
-    let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
+    let host = authority
+        .rsplit_once('@')
+        .map_or(authority, |(_, host)| host);
     (!host.is_empty()).then(|| split_port(host))
 }
 
 fn split_port(authority: &str) -> Peer<'_> {
-    if let Some((host, port)) = authority.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+    if let Some((host, port)) = authority
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once(']'))
+    {
         return Peer::Host(host, port.trim_start_matches(':'));
     }
     match authority.rsplit_once(':') {
@@ -82,18 +106,59 @@ mod tests {
     #[test]
     fn finds_host_in_any_attribute() {
         for (key, value, peer, callee) in [
-            ("peer.service", "stock", Peer::Service("stock"), Some("stock")),
-            ("server.address", "stock.shop", Peer::Host("stock.shop", ""), Some("stock.shop")),
-            ("http.url", "http://user:secret@stock:8080/items?x=1", Peer::Host("stock", "8080"), Some("stock")),
-            ("url.full", "https://api.example.com/v1", Peer::Host("api.example.com", ""), Some("api.example.com")),
-            ("url.full", "http://[fd00::17]:80/", Peer::Host("fd00::17", "80"), Some("fd00::17")),
-            ("http.host", "127.0.0.1:8101", Peer::Host("127.0.0.1", "8101"), None),
-            ("http.url", "http://otel-collector:4318/v1/traces", Peer::Host("otel-collector", "4318"), None),
+            (
+                "peer.service",
+                "stock",
+                Peer::Service("stock"),
+                Some("stock"),
+            ),
+            (
+                "server.address",
+                "stock.shop",
+                Peer::Host("stock.shop", ""),
+                Some("stock.shop"),
+            ),
+            (
+                "http.url",
+                "http://user:secret@stock:8080/items?x=1",
+                Peer::Host("stock", "8080"),
+                Some("stock"),
+            ),
+            (
+                "url.full",
+                "https://api.example.com/v1",
+                Peer::Host("api.example.com", ""),
+                Some("api.example.com"),
+            ),
+            (
+                "url.full",
+                "http://[fd00::17]:80/",
+                Peer::Host("fd00::17", "80"),
+                Some("fd00::17"),
+            ),
+            (
+                "http.host",
+                "127.0.0.1:8101",
+                Peer::Host("127.0.0.1", "8101"),
+                None,
+            ),
+            (
+                "http.url",
+                "http://otel-collector:4318/v1/traces",
+                Peer::Host("otel-collector", "4318"),
+                None,
+            ),
         ] {
             let attributes = BTreeMap::from([(key.to_owned(), value.to_owned())]);
             let found = Peer::of(&attributes).unwrap();
             assert_eq!((found, found.callee()), (peer, callee), "{value}");
         }
-        assert_eq!(Peer::of(&BTreeMap::from([("http.url".to_owned(), "not a url".to_owned())])), None);
+        assert_eq!(
+            Peer::of(&BTreeMap::from([(
+                "http.url".to_owned(),
+                "not a url".to_owned()
+            )])),
+            None
+        );
     }
 }

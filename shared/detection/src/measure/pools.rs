@@ -1,4 +1,5 @@
-//! Pools of connections to databases: old and new conventions, HikariCP by way of Prometheus, and Go's `database/sql`.
+//! Pools of connections to databases: old and new conventions, HikariCP by way of Prometheus, and
+//! Go's `database/sql`.
 
 use super::{Mapping, Measure as M, attribute};
 use picket_core::signal::MetricPoint;
@@ -9,21 +10,38 @@ const USED: [&str; 3] = ["used", "inuse", "active"];
 pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
     let measure = match point.name.as_str() {
         "db.client.connection.count" | "db.client.connections.usage" | "db.sql.connection.open" => {
-            let state = attribute(point, &["db.client.connection.state", "db.client.connections.state", "state", "status"]);
+            let state = attribute(
+                point,
+                &[
+                    "db.client.connection.state",
+                    "db.client.connections.state",
+                    "state",
+                    "status",
+                ],
+            );
             if state.is_some_and(|state| !USED.contains(&state)) {
                 return Some(Mapping::Redundant);
             }
             M::PoolUse
         }
         "hikaricp_connections_active" => M::PoolUse,
-        "db.client.connection.max" | "db.client.connections.max" | "db.sql.connection.max_open" | "hikaricp_connections_max" => {
-            M::PoolLimit
-        }
-        "db.client.connection.pending_requests" | "db.client.connections.pending_requests" | "hikaricp_connections_pending" => {
-            M::PoolWaiting
-        }
+        "db.client.connection.max"
+        | "db.client.connections.max"
+        | "db.sql.connection.max_open"
+        | "hikaricp_connections_max" => M::PoolLimit,
+        "db.client.connection.pending_requests"
+        | "db.client.connections.pending_requests"
+        | "hikaricp_connections_pending" => M::PoolWaiting,
         _ => return None,
     };
-    let pool = attribute(point, &["db.client.connection.pool.name", "db.client.connections.pool.name", "pool.name", "pool"]);
+    let pool = attribute(
+        point,
+        &[
+            "db.client.connection.pool.name",
+            "db.client.connections.pool.name",
+            "pool.name",
+            "pool",
+        ],
+    );
     Some(Mapping::Measure(measure, pool))
 }

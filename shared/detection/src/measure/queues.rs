@@ -1,4 +1,5 @@
-//! Measures of queues, from the Collector's receivers for Kafka and RabbitMQ, Kafka's own consumers, and Prometheus exporters.
+//! Measures of queues, from the Collector's receivers for Kafka and RabbitMQ, Kafka's own
+//! consumers, and Prometheus exporters.
 
 use super::{Mapping, Measure as M, attribute};
 use picket_core::signal::MetricPoint;
@@ -9,7 +10,9 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
         "kafka.consumer.records_lag_max" => attribute(point, &["topic", "client-id"]),
         "kafka_consumergroup_lag_sum" => attribute(point, &["consumergroup"]),
         "rabbitmq_queue_messages_ready" => attribute(point, &["queue"]),
-        "rabbitmq.message.current" if attribute(point, &["state"]) != Some("unacknowledged") => attribute(point, &["rabbitmq.queue.name"]),
+        "rabbitmq.message.current" if attribute(point, &["state"]) != Some("unacknowledged") => {
+            attribute(point, &["rabbitmq.queue.name"])
+        }
         // The sum over the partitions is used instead.
         "kafka.consumer_group.lag" | "rabbitmq.message.current" => return Some(Mapping::Redundant),
         _ => return None,

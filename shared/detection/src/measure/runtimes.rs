@@ -14,18 +14,43 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
         | "process.memory.usage"
         | "process.runtime.cpython.memory"
         | "process.runtime.go.mem.heap_inuse" => M::RuntimeMemory,
-        "jvm.gc.duration" | "dotnet.gc.pause.time" | "v8js.gc.duration" | "nodejs.eventloop.delay.p99" | "go.schedule.duration" => {
-            M::RuntimePause
-        }
-        "jvm.cpu.recent_utilization" | "nodejs.eventloop.utilization" | "process.cpu.utilization" => M::RuntimeBusy,
+        "jvm.gc.duration"
+        | "dotnet.gc.pause.time"
+        | "v8js.gc.duration"
+        | "nodejs.eventloop.delay.p99"
+        | "go.schedule.duration" => M::RuntimePause,
+        "jvm.cpu.recent_utilization"
+        | "nodejs.eventloop.utilization"
+        | "process.cpu.utilization" => M::RuntimeBusy,
         "http.server.active_requests" => M::RequestsActive,
         _ => {
-            let runtimes = ["jvm.", "go.", "dotnet.", "v8js.", "nodejs.", "cpython.", "process.", "kestrel.", "aspnetcore."];
-            return runtimes.iter().any(|runtime| name.starts_with(runtime)).then_some(Mapping::Redundant);
+            let runtimes = [
+                "jvm.",
+                "go.",
+                "dotnet.",
+                "v8js.",
+                "nodejs.",
+                "cpython.",
+                "process.",
+                "kestrel.",
+                "aspnetcore.",
+            ];
+            return runtimes
+                .iter()
+                .any(|runtime| name.starts_with(runtime))
+                .then_some(Mapping::Redundant);
         }
     };
     Some(Mapping::Measure(
         measure,
-        attribute(point, &["jvm.memory.pool.name", "v8js.heap.space.name", "dotnet.gc.heap.generation", "type"]),
+        attribute(
+            point,
+            &[
+                "jvm.memory.pool.name",
+                "v8js.heap.space.name",
+                "dotnet.gc.heap.generation",
+                "type",
+            ],
+        ),
     ))
 }

@@ -21,10 +21,27 @@ pub(crate) fn span_call(span: &Span) -> Option<SpanCall<'_>> {
         SpanKind::Client | SpanKind::Producer => Side::Sent,
         SpanKind::Internal => return None,
     };
-    let named = span.peer_service.as_deref().filter(|name| !name.is_empty()).map(Peer::Service);
-    let peer = if side == Side::Sent { named.or_else(|| Peer::of(&span.attributes)) } else { None };
-    // Clients also mark their own bad requests as errors. The status code shows which side is at fault.
+    let named = span
+        .peer_service
+        .as_deref()
+        .filter(|name| !name.is_empty())
+        .map(Peer::Service);
+    let peer = if side == Side::Sent {
+        named.or_else(|| Peer::of(&span.attributes))
+    } else {
+        None
+    };
+    // Clients also mark their own bad requests as errors. The status code shows which side is at
+    // fault.
     let failed = failed(&span.attributes).unwrap_or(span.error);
-    let to_store = ["db.system", "db.system.name", "messaging.system"].iter().any(|key| span.attributes.contains_key(*key));
-    Some(SpanCall { side, peer, failed, ms: span.end.since_ms(span.start).max(0) as f64, to_store })
+    let to_store = ["db.system", "db.system.name", "messaging.system"]
+        .iter()
+        .any(|key| span.attributes.contains_key(*key));
+    Some(SpanCall {
+        side,
+        peer,
+        failed,
+        ms: span.end.since_ms(span.start).max(0) as f64,
+        to_store,
+    })
 }

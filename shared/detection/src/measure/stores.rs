@@ -6,7 +6,9 @@ use picket_core::signal::MetricPoint;
 pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
     let measure = match point.name.as_str() {
         // The number of available connections adds nothing to the number of current ones.
-        "mongodb_ss_connections" if attribute(point, &["conn_type"]) != Some("current") => return Some(Mapping::Redundant),
+        "mongodb_ss_connections" if attribute(point, &["conn_type"]) != Some("current") => {
+            return Some(Mapping::Redundant);
+        }
         "pg_stat_database_numbackends"
         | "mysql_global_status_threads_connected"
         | "mysql_global_status_threads_running"

@@ -6,32 +6,71 @@ use picket_core::signal::MetricPoint;
 pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
     let name = point.name.as_str();
     match name {
-        "k8s.deployment.desired" | "k8s.statefulset.desired_pods" | "k8s.statefulset.pod.desired" => Mapping::plain(M::ReplicasDesired),
-        "k8s.daemonset.desired_scheduled_nodes" | "k8s.daemonset.node.desired_scheduled" => Mapping::plain(M::ReplicasDesired),
-        "k8s.deployment.available" | "k8s.statefulset.ready_pods" | "k8s.statefulset.pod.ready" => Mapping::plain(M::ReplicasAvailable),
-        "k8s.daemonset.ready_nodes" | "k8s.daemonset.node.ready" => Mapping::plain(M::ReplicasAvailable),
+        "k8s.deployment.desired"
+        | "k8s.statefulset.desired_pods"
+        | "k8s.statefulset.pod.desired" => Mapping::plain(M::ReplicasDesired),
+        "k8s.daemonset.desired_scheduled_nodes" | "k8s.daemonset.node.desired_scheduled" => {
+            Mapping::plain(M::ReplicasDesired)
+        }
+        "k8s.deployment.available" | "k8s.statefulset.ready_pods" | "k8s.statefulset.pod.ready" => {
+            Mapping::plain(M::ReplicasAvailable)
+        }
+        "k8s.daemonset.ready_nodes" | "k8s.daemonset.node.ready" => {
+            Mapping::plain(M::ReplicasAvailable)
+        }
         "k8s.volume.available" | "k8s.volume.capacity" => {
-            let measure = if name == "k8s.volume.available" { M::VolumeFree } else { M::VolumeSize };
-            // Volumes without a claim are secrets and configuration, which cannot fill up, or are on the node's disk.
+            let measure = if name == "k8s.volume.available" {
+                M::VolumeFree
+            } else {
+                M::VolumeSize
+            };
+            // Volumes without a claim are secrets and configuration, which cannot fill up, or are
+            // on the node's disk.
             Some(
                 attribute(point, &["k8s.persistentvolumeclaim.name"])
-                    .map_or(Mapping::Redundant, |claim| Mapping::Measure(measure, Some(claim))),
+                    .map_or(Mapping::Redundant, |claim| {
+                        Mapping::Measure(measure, Some(claim))
+                    }),
             )
         }
         "system.filesystem.available" | "system.filesystem.capacity" => {
-            let measure = if name == "system.filesystem.available" { M::VolumeFree } else { M::VolumeSize };
-            Some(Mapping::Measure(measure, Some(attribute(point, &["system.filesystem.mountpoint"])?)))
+            let measure = if name == "system.filesystem.available" {
+                M::VolumeFree
+            } else {
+                M::VolumeSize
+            };
+            Some(Mapping::Measure(
+                measure,
+                Some(attribute(point, &["system.filesystem.mountpoint"])?),
+            ))
         }
         "slo.burn_rate" => Some(Mapping::Measure(M::BurnRate, attribute(point, &["slo"]))),
         "tlscheck.time_left" | "httpcheck.tls.cert_remaining" => {
-            let certificate = attribute(point, &["k8s.secret.name", "tlscheck.x509.cn", "tlscheck.target", "http.url"]);
+            let certificate = attribute(
+                point,
+                &[
+                    "k8s.secret.name",
+                    "tlscheck.x509.cn",
+                    "tlscheck.target",
+                    "http.url",
+                ],
+            );
             Some(Mapping::Measure(M::CertificateLeft, Some(certificate?)))
         }
         _ => {
-            // Missing pods are taken from the Deployment. The observer reads the state of autoscalers and Jobs.
-            let others =
-                ["k8s.deployment.", "k8s.replicaset.", "k8s.statefulset.", "k8s.daemonset.", "k8s.hpa.", "k8s.job.", "k8s.cronjob."];
-            let others = others.iter().any(|beginning| name.starts_with(beginning)) || name.starts_with("k8s.volume.");
+            // Missing pods are taken from the Deployment. The observer reads the state of
+            // autoscalers and Jobs.
+            let others = [
+                "k8s.deployment.",
+                "k8s.replicaset.",
+                "k8s.statefulset.",
+                "k8s.daemonset.",
+                "k8s.hpa.",
+                "k8s.job.",
+                "k8s.cronjob.",
+            ];
+            let others = others.iter().any(|beginning| name.starts_with(beginning))
+                || name.starts_with("k8s.volume.");
             others.then_some(Mapping::Redundant)
         }
     }

@@ -1,6 +1,7 @@
 //! Estimates the metric delay and the clock offset of a service.
 //!
-//! Metrics may arrive late while logs and events of the same service are on time. Both estimates are medians over the last reports, so one bad timestamp affects neither.
+//! Metrics may arrive late while logs and events of the same service are on time. Both estimates
+//! are medians over the last reports, so one bad timestamp affects neither.
 
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
@@ -22,11 +23,14 @@ struct PathDelay {
 
 impl PathDelay {
     fn close(&mut self, now: Timestamp) {
-        let Some(newest) = self.newest.take() else { return };
+        let Some(newest) = self.newest.take() else {
+            return;
+        };
         if self.delays_ms.len() >= REPORTS {
             self.delays_ms.pop_front();
         }
-        self.delays_ms.push_back(now.since_ms(newest).clamp(-DELAY_MAX_MS, DELAY_MAX_MS));
+        self.delays_ms
+            .push_back(now.since_ms(newest).clamp(-DELAY_MAX_MS, DELAY_MAX_MS));
         self.delay_ms = median(self.delays_ms.iter().copied().collect());
     }
 }
@@ -45,7 +49,11 @@ pub(crate) struct Arrival {
 impl Arrival {
     /// Records the sender's timestamp of a signal.
     pub fn record(&mut self, is_metric: bool, at: Timestamp) {
-        let path = if is_metric { &mut self.metrics } else { &mut self.others };
+        let path = if is_metric {
+            &mut self.metrics
+        } else {
+            &mut self.others
+        };
         path.newest = path.newest.max(Some(at));
     }
 
@@ -57,18 +65,29 @@ impl Arrival {
     }
 
     fn least_ms(&self) -> Option<i64> {
-        self.metrics.delay_ms.into_iter().chain(self.others.delay_ms).min()
+        self.metrics
+            .delay_ms
+            .into_iter()
+            .chain(self.others.delay_ms)
+            .min()
     }
 
-    /// Estimates clock offset and delay. `usual_ms` is the cluster's median of [`Self::close`]. The delay that all services share is attributed to transport, and the rest to this service's clock. Differences of up to one interval are noise.
+    /// Estimates clock offset and delay. `usual_ms` is the cluster's median of [`Self::close`]. The
+    /// delay that all services share is attributed to transport, and the rest to this service's
+    /// clock. Differences of up to one interval are noise.
     pub fn estimate(&mut self, usual_ms: i64, interval_ms: i64) {
         let Some(least) = self.least_ms() else { return };
         let off_ms = least - usual_ms;
-        // If a service sends only metrics, a long delay is more likely due to transport than to its clock.
+        // If a service sends only metrics, a long delay is more likely due to transport than to its
+        // clock.
         let is_clock = off_ms.abs() > interval_ms && (off_ms < 0 || self.others.delay_ms.is_some());
         self.clock_ms = if is_clock { off_ms } else { 0 };
         let late_ms = self.metrics.delay_ms.unwrap_or(0) - self.clock_ms;
-        self.late_ms = if late_ms >= 2 * interval_ms { late_ms } else { 0 };
+        self.late_ms = if late_ms >= 2 * interval_ms {
+            late_ms
+        } else {
+            0
+        };
     }
 
     pub const fn late_ms(&self) -> i64 {
@@ -100,7 +119,8 @@ impl Arrival {
     }
 }
 
-/// Returns the lower median, so that the result is a measured delay and not an average of two delivery paths.
+/// Returns the lower median, so that the result is a measured delay and not an average of two
+/// delivery paths.
 pub(crate) fn median(mut values: Vec<i64>) -> Option<i64> {
     values.sort_unstable();
     values.get(values.len().checked_sub(1)? / 2).copied()
@@ -144,7 +164,13 @@ mod tests {
         let now = Timestamp(200_000);
         assert_eq!(behind.sender_time(now), Timestamp(128_000));
         assert_eq!(behind.arrival_time(Timestamp(128_000)), now);
-        assert_eq!((behind.measured_at(now), behind.local_time(Timestamp(128_000))), (Timestamp(140_000), Timestamp(140_000)));
+        assert_eq!(
+            (
+                behind.measured_at(now),
+                behind.local_time(Timestamp(128_000))
+            ),
+            (Timestamp(140_000), Timestamp(140_000))
+        );
     }
 
     #[test]

@@ -13,7 +13,8 @@ const SAMPLE_MIN: f64 = 30.0;
 const WINDOWS_MAX: usize = 6;
 /// Number of windows kept for the failure trend: six minutes at one window per 5 s.
 const TREND_MAX: usize = 72;
-/// The latest failures are compared with those of this time before, in ms, or of this many reports if they take longer.
+/// The latest failures are compared with those of this time before, in ms, or of this many reports
+/// if they take longer.
 const PEAK_WITHIN_MS: i64 = 180_000;
 const PEAK_REPORTS: i64 = 6;
 /// A preferred source is replaced after this long without a report.
@@ -55,7 +56,10 @@ impl Calls {
     pub(super) fn count_by(&mut self, source: Source, at: Timestamp) -> bool {
         let last = self.sources.entry(source).or_insert(at);
         *last = at.max(*last);
-        !self.sources.iter().any(|(other, last)| source.yields_to(*other) && at.since_ms(*last) < SOURCE_TIMEOUT_MS)
+        !self
+            .sources
+            .iter()
+            .any(|(other, last)| source.yields_to(*other) && at.since_ms(*last) < SOURCE_TIMEOUT_MS)
     }
 
     /// True when metrics count these calls, so that spans need not.
@@ -70,7 +74,10 @@ impl Calls {
             self.open.errors += step.count;
         }
         self.last_at = self.last_at.max(Some(at));
-        self.every_ms = Some(self.every_ms.map_or(step.dt_ms, |every_ms| every_ms.min(step.dt_ms)));
+        self.every_ms = Some(
+            self.every_ms
+                .map_or(step.dt_ms, |every_ms| every_ms.min(step.dt_ms)),
+        );
     }
 
     /// Adds a single call.
@@ -82,24 +89,39 @@ impl Calls {
         self.last_at = self.last_at.max(Some(at));
     }
 
-    /// Returns the share of calls that failed in the last two reports, relative to the highest share of two consecutive reports before. If few
-    /// calls were seen, the true value is uncertain, and the result is the lower end of its likely range. Returns `None` if there were no calls.
+    /// Returns the share of calls that failed in the last two reports, relative to the highest
+    /// share of two consecutive reports before. If few calls were seen, the true value is
+    /// uncertain, and the result is the lower end of its likely range. Returns `None` if there were
+    /// no calls.
     pub(super) fn errors_relative_to_peak(&self, now: Timestamp, every_ms: i64) -> Option<f64> {
         let reports = PEAK_REPORTS.max(PEAK_WITHIN_MS / every_ms.max(1_000));
         let share = |reports_ago: i64| {
             let ages_ms = reports_ago * every_ms..(reports_ago + 2) * every_ms;
-            let windows = self.trend.iter().filter(|(at, ..)| ages_ms.contains(&now.since_ms(*at)));
-            let (count, errors) = windows.fold((0.0, 0.0), |(count, errors), (_, c, e)| (count + c, errors + e));
+            let windows = self
+                .trend
+                .iter()
+                .filter(|(at, ..)| ages_ms.contains(&now.since_ms(*at)));
+            let (count, errors) = windows.fold((0.0, 0.0), |(count, errors), (_, c, e)| {
+                (count + c, errors + e)
+            });
             let share = (errors + 0.5) / (count + 1.0);
-            (count > 0.0).then(|| (share, (share * (1.0 - share) / (count + 1.0)).max(0.0).sqrt()))
+            (count > 0.0).then(|| {
+                (
+                    share,
+                    (share * (1.0 - share) / (count + 1.0)).max(0.0).sqrt(),
+                )
+            })
         };
         let (late, late_sigma) = share(0)?;
-        let highest = (2..=reports - 2).filter_map(share).map(|(early, early_sigma)| early + early_sigma).reduce(f64::max)?;
+        let highest = (2..=reports - 2)
+            .filter_map(share)
+            .map(|(early, early_sigma)| early + early_sigma)
+            .reduce(f64::max)?;
         Some(((late - late_sigma) / highest).clamp(0.0, 1.0))
     }
 
-    /// Closes the window when its interval is over; `None` when it is not, and when nothing was reported in it (which is not the same as no
-    /// calls).
+    /// Closes the window when its interval is over; `None` when it is not, and when nothing was
+    /// reported in it (which is not the same as no calls).
     pub(super) fn close(&mut self, now: Timestamp) -> Option<Sample> {
         self.last_at?;
         if !is_due(self.closed, now, self.every_ms.unwrap_or(0)) {
@@ -109,12 +131,18 @@ impl Calls {
         if self.trend.len() >= TREND_MAX {
             self.trend.pop_front();
         }
-        self.trend.push_back((now, self.open.count, self.open.errors));
+        self.trend
+            .push_back((now, self.open.count, self.open.errors));
         self.before.push_front(std::mem::take(&mut self.open));
         self.before.truncate(WINDOWS_MAX);
         let mut latency = Distribution::default();
         let (mut count, mut errors) = (0.0, 0.0);
-        for Tally { latency: l, count: c, errors: e } in &self.before {
+        for Tally {
+            latency: l,
+            count: c,
+            errors: e,
+        } in &self.before
+        {
             latency.merge(l);
             count += c;
             errors += e;
@@ -136,7 +164,8 @@ impl Calls {
 mod tests {
     use super::*;
 
-    /// Returns the trend after reports of one minute each, in which the given shares of calls failed.
+    /// Returns the trend after reports of one minute each, in which the given shares of calls
+    /// failed.
     fn trend(calls_each: u32, failed: &[f64]) -> Option<f64> {
         let mut calls = Calls::default();
         let mut now = Timestamp(0);
@@ -159,7 +188,13 @@ mod tests {
         let slowly = trend(3000, &[0.30, 0.26, 0.23, 0.20, 0.17, 0.15]).unwrap();
         assert!(slowly < 0.6, "{slowly}");
         let few_calls = trend(5, &[0.2; 4]).unwrap();
-        assert!(few_calls < 0.5, "few calls do not prove that failures last: {few_calls}");
-        assert_eq!(Calls::default().errors_relative_to_peak(Timestamp(0), 60_000), None);
+        assert!(
+            few_calls < 0.5,
+            "few calls do not prove that failures last: {few_calls}"
+        );
+        assert_eq!(
+            Calls::default().errors_relative_to_peak(Timestamp(0), 60_000),
+            None
+        );
     }
 }

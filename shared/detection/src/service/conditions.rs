@@ -1,4 +1,5 @@
-//! Detects conditions that need no baseline: reached limits, filling volumes, expiring certificates and events.
+//! Detects conditions that need no baseline: reached limits, filling volumes, expiring certificates
+//! and events.
 
 use super::container::Container;
 use super::latest::{Latest, Share};
@@ -48,13 +49,18 @@ struct Condition {
     needed: u32,
     /// When it began, where that is earlier than its first breach.
     began: Option<Timestamp>,
-    /// Time of the newest reading, so that no reading counts twice. `None` if the condition is evaluated at every tick.
+    /// Time of the newest reading, so that no reading counts twice. `None` if the condition is
+    /// evaluated at every tick.
     read: Option<Timestamp>,
 }
 
 impl ServiceState {
     /// Evaluates every condition of the window that ends `now`.
-    pub(super) fn conditions(&mut self, now: Timestamp, settings: &DetectionSettings) -> Vec<Detection> {
+    pub(super) fn conditions(
+        &mut self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Vec<Detection> {
         let mut conditions = self.saturation(now, settings);
         conditions.extend(self.replicas(now, settings));
         conditions.extend(self.objects(now, settings));
@@ -62,27 +68,47 @@ impl ServiceState {
         let mut judged = BTreeSet::new();
         for c in conditions {
             let key = (c.symptom, c.object.clone());
-            let (gate, last, detector) = self.gates.entry(key.clone()).or_insert((Gate::default(), Timestamp::default(), c.detector));
+            let (gate, last, detector) = self.gates.entry(key.clone()).or_insert((
+                Gate::default(),
+                Timestamp::default(),
+                c.detector,
+            ));
             judged.insert(key);
             if c.read.is_none_or(|read| read > *last) {
                 gate.step(c.met, now, c.needed);
                 *last = c.read.unwrap_or_default();
             }
             if c.met {
-                // A condition stays active for one window after it was last met and keeps its detector. Memory that a kill has just freed is thus still reported as rising.
+                // A condition stays active for one window after it was last met and keeps its
+                // detector. Memory that a kill has just freed is thus still reported as rising.
                 *detector = c.detector;
             }
             let detector = *detector;
             if gate.is_active() {
-                let onset = c.began.map_or(gate.onset(), |began| began.min(gate.onset()));
+                let onset = c
+                    .began
+                    .map_or(gate.onset(), |began| began.min(gate.onset()));
                 // A reading stays valid until the next one.
-                let last_seen = if c.met && c.read.is_some() { now } else { gate.last_seen() };
-                let mut one = self.detection(c.symptom, detector, &c.series, DIRECT_SCORE, c.direction);
-                one.anomaly = Anomaly { value: c.value, expected: c.expected, object: c.object, onset, last_seen, ..one.anomaly };
+                let last_seen = if c.met && c.read.is_some() {
+                    now
+                } else {
+                    gate.last_seen()
+                };
+                let mut one =
+                    self.detection(c.symptom, detector, &c.series, DIRECT_SCORE, c.direction);
+                one.anomaly = Anomaly {
+                    value: c.value,
+                    expected: c.expected,
+                    object: c.object,
+                    onset,
+                    last_seen,
+                    ..one.anomaly
+                };
                 found.push(one);
             }
         }
-        self.gates.retain(|key, _| key.1.is_none() || judged.contains(key));
+        self.gates
+            .retain(|key, _| key.1.is_none() || judged.contains(key));
         found
     }
 
@@ -106,15 +132,28 @@ impl ServiceState {
                 });
             }
         };
-        let most = |of: &dyn Fn(&super::Pod) -> Option<Share>| self.live_pods(settings).filter_map(of).reduce(Share::highest);
-        over(Symptom::CpuHigh, "container.cpu.usage of limit, highest pod", most(&|p| p.cpu_share(stamped, stale_ms)), CPU_HIGH);
+        let most = |of: &dyn Fn(&super::Pod) -> Option<Share>| {
+            self.live_pods(settings)
+                .filter_map(of)
+                .reduce(Share::highest)
+        };
+        over(
+            Symptom::CpuHigh,
+            "container.cpu.usage of limit, highest pod",
+            most(&|p| p.cpu_share(stamped, stale_ms)),
+            CPU_HIGH,
+        );
         over(
             Symptom::ConnectionsSaturated,
             "db.client.connection.count of max, highest pod",
             most(&|p| p.pool_share(stamped, stale_ms)),
             POOL_FULL,
         );
-        let is_looping = |pod: &&super::Pod| pod.containers.values().any(|c| c.looping.fresh(stamped, stale_ms).is_some_and(|v| v > 0.0));
+        let is_looping = |pod: &&super::Pod| {
+            pod.containers
+                .values()
+                .any(|c| c.looping.fresh(stamped, stale_ms).is_some_and(|v| v > 0.0))
+        };
         let looping = self.live_pods(settings).filter(is_looping).count();
         conditions.push(Condition {
             symptom: Symptom::CrashLoop,
@@ -130,30 +169,55 @@ impl ServiceState {
             read: None,
         });
         // Prefer a container that is forecast to reach its limit, then the fullest.
-        let memory = self.series.values().filter(|series| series.kind() == SeriesKind::MemoryFraction);
+        let memory = self
+            .series
+            .values()
+            .filter(|series| series.kind() == SeriesKind::MemoryFraction);
         let memory = memory.filter_map(|series| self.memory(series, now, settings));
-        conditions.extend(memory.max_by(|a, b| a.detector.cmp(&b.detector).then(a.value.total_cmp(&b.value))));
+        conditions.extend(memory.max_by(|a, b| {
+            a.detector
+                .cmp(&b.detector)
+                .then(a.value.total_cmp(&b.value))
+        }));
         conditions
     }
 
-    /// Memory near its limit is only context. Memory that grows towards the limit is reported as a forecast, which can open an incident.
-    fn memory(&self, series: &Series, now: Timestamp, settings: &DetectionSettings) -> Option<Condition> {
-        let (read, value) = series.latest().filter(|_| series.is_recent(now, settings))?;
-        let growth = (value > MEMORY_FORECAST_FROM).then(|| forecast::significant_rise(series.history(), MEMORY_GROWTH_MIN)).flatten();
+    /// Memory near its limit is only context. Memory that grows towards the limit is reported as a
+    /// forecast, which can open an incident.
+    fn memory(
+        &self,
+        series: &Series,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Option<Condition> {
+        let (read, value) = series
+            .latest()
+            .filter(|_| series.is_recent(now, settings))?;
+        let growth = (value > MEMORY_FORECAST_FROM)
+            .then(|| forecast::significant_rise(series.history(), MEMORY_GROWTH_MIN))
+            .flatten();
         let left_s = growth.map_or(f64::INFINITY, |g| (1.0 - value).max(0.0) / g.per_s);
         let reports_s = (HORIZON_REPORTS * series.every_ms()) as f64 / 1_000.0;
         let will_end = left_s < settings.memory_horizon_s.max(reports_s);
         Some(Condition {
             symptom: Symptom::MemoryHigh,
             object: None,
-            detector: if will_end { DetectorKind::Forecast } else { DetectorKind::Direct },
+            detector: if will_end {
+                DetectorKind::Forecast
+            } else {
+                DetectorKind::Direct
+            },
             series: series.name.clone(),
             met: will_end || value > MEMORY_HIGH,
             value,
             expected: series.usual_if_known().unwrap_or(MEMORY_HIGH),
             direction: Direction::Up,
             // A significant trend already spans more points than `persistence` requires.
-            needed: if will_end { settings.persistence.min(2) } else { settings.persistence },
+            needed: if will_end {
+                settings.persistence.min(2)
+            } else {
+                settings.persistence
+            },
             began: growth.filter(|_| will_end).map(|g| g.since),
             read: Some(read),
         })
@@ -166,11 +230,16 @@ impl ServiceState {
         if available + 0.5 < desired {
             // Scaling up is not a failure, so restart the timer.
             let since = self.short_since.unwrap_or(now);
-            self.short_since = Some(self.desired_changed.map_or(since, |changed| since.max(changed)));
+            self.short_since = Some(
+                self.desired_changed
+                    .map_or(since, |changed| since.max(changed)),
+            );
         } else {
             self.short_since = None;
         }
-        let met = self.short_since.is_some_and(|since| now.since_ms(since) >= settings.replicas_patience_ms);
+        let met = self
+            .short_since
+            .is_some_and(|since| now.since_ms(since) >= settings.replicas_patience_ms);
         Some(Condition {
             symptom: Symptom::ReplicasUnavailable,
             object: None,
@@ -187,11 +256,19 @@ impl ServiceState {
     }
 
     fn objects(&self, now: Timestamp, settings: &DetectionSettings) -> Vec<Condition> {
-        // Volumes and certificates are scraped less often than pods, so their readings stay valid longer.
-        let (stale_ms, stamped) = (settings.stale_ms().max(300_000), self.arrival.sender_time(now));
+        // Volumes and certificates are scraped less often than pods, so their readings stay valid
+        // longer.
+        let (stale_ms, stamped) = (
+            settings.stale_ms().max(300_000),
+            self.arrival.sender_time(now),
+        );
         let mut conditions = Vec::new();
         for (claim, volume) in &self.volumes {
-            let (Some((at, available)), Some(capacity)) = (volume.available.back().copied(), volume.capacity.value()) else { continue };
+            let (Some((at, available)), Some(capacity)) =
+                (volume.available.back().copied(), volume.capacity.value())
+            else {
+                continue;
+            };
             if stamped.since_ms(at) > volume.cadence.timeout_ms(stale_ms) || capacity <= 0.0 {
                 continue;
             }
@@ -203,12 +280,19 @@ impl ServiceState {
                 object: Some(claim.clone()),
                 detector: DetectorKind::Forecast,
                 series: format!("k8s.volume.available of {claim} (bytes)"),
-                met: left_s < settings.disk_horizon_s || free < DISK_FREE_MIN || (falling.is_some() && free < DISK_FREE_LOW),
+                met: left_s < settings.disk_horizon_s
+                    || free < DISK_FREE_MIN
+                    || (falling.is_some() && free < DISK_FREE_LOW),
                 value: available,
                 expected: capacity,
                 direction: Direction::Down,
-                // A significant trend already spans more points than `persistence` requires, and exceeds the noise.
-                needed: if falling.is_some() { 1 } else { settings.persistence.min(2) },
+                // A significant trend already spans more points than `persistence` requires, and
+                // exceeds the noise.
+                needed: if falling.is_some() {
+                    1
+                } else {
+                    settings.persistence.min(2)
+                },
                 began: None,
                 read: Some(at),
             });
@@ -238,17 +322,32 @@ impl ServiceState {
     fn node_disks(&self, stamped: Timestamp, settings: &DetectionSettings) -> Option<Condition> {
         let full = self.live_pods(settings).filter_map(|pod| {
             let of = |value: fn(&Container) -> &Latest| {
-                pod.containers.values().filter_map(move |c| value(c).fresh(stamped, settings.stale_ms()))
+                pod.containers
+                    .values()
+                    .filter_map(move |c| value(c).fresh(stamped, settings.stale_ms()))
             };
-            let size = of(|c| &c.disk_size).reduce(f64::max).filter(|size| *size > 0.0)?;
-            let (free, used) = (of(|c| &c.disk_free).reduce(f64::min)?, of(|c| &c.disk_use).reduce(f64::max)?);
-            let read = pod.containers.values().filter_map(|c| c.disk_free.last()).map(|(at, _)| at).max()?;
+            let size = of(|c| &c.disk_size)
+                .reduce(f64::max)
+                .filter(|size| *size > 0.0)?;
+            let (free, used) = (
+                of(|c| &c.disk_free).reduce(f64::min)?,
+                of(|c| &c.disk_use).reduce(f64::max)?,
+            );
+            let read = pod
+                .containers
+                .values()
+                .filter_map(|c| c.disk_free.last())
+                .map(|(at, _)| at)
+                .max()?;
             (used >= FILLS_DISK * size).then_some((free, size, read, pod.node.as_deref()))
         });
         let (free, size, read, node) = full.min_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)))?;
         Some(Condition {
             symptom: Symptom::DiskFilling,
-            object: Some(node.map_or_else(|| "disk of its node".to_owned(), |node| format!("disk of node {node}"))),
+            object: Some(node.map_or_else(
+                || "disk of its node".to_owned(),
+                |node| format!("disk of node {node}"),
+            )),
             detector: DetectorKind::Direct,
             series: "container.filesystem.available (bytes)".to_owned(),
             met: free < NODE_DISK_FREE_MIN * size,
@@ -261,13 +360,25 @@ impl ServiceState {
         })
     }
 
-    /// Returns recent events in local time. They are retained until the metrics of the same time arrive, so that both can be correlated.
+    /// Returns recent events in local time. They are retained until the metrics of the same time
+    /// arrive, so that both can be correlated.
     pub(super) fn events(&mut self, now: Timestamp) -> Vec<Detection> {
         let arrival = &self.arrival;
-        self.recent_events.retain(|_, h| arrival.measured_at(now).since_ms(arrival.local_time(h.last)) <= h.hold_ms);
+        self.recent_events.retain(|_, h| {
+            arrival
+                .measured_at(now)
+                .since_ms(arrival.local_time(h.last))
+                <= h.hold_ms
+        });
         let held = self.recent_events.iter();
         held.map(|((symptom, object), h)| {
-            let mut one = self.detection(*symptom, DetectorKind::Direct, &h.series, DIRECT_SCORE, Direction::Up);
+            let mut one = self.detection(
+                *symptom,
+                DetectorKind::Direct,
+                &h.series,
+                DIRECT_SCORE,
+                Direction::Up,
+            );
             one.anomaly = Anomaly {
                 pod: h.pod.clone().filter(|p| !p.is_empty()),
                 value: h.count as f64,

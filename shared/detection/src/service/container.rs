@@ -4,7 +4,8 @@ use super::latest::{Latest, Share};
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
-/// Number of memory readings checked for an OOM kill: the last ones before a restart and the first after it.
+/// Number of memory readings checked for an OOM kill: the last ones before a restart and the first
+/// after it.
 const READINGS: usize = 4;
 /// A restart without a reason counts as an OOM kill if usage reached this share of the limit.
 const OOM_SHARE: f64 = 0.95;
@@ -37,7 +38,9 @@ pub(super) struct Container {
 impl Container {
     /// Returns the reported memory limit, or else the sum of used and available memory.
     pub(super) fn limit(&self) -> Option<f64> {
-        self.memory_limit.value().or_else(|| Some(self.memory.value()? + self.memory_free.value()?))
+        self.memory_limit
+            .value()
+            .or_else(|| Some(self.memory.value()? + self.memory_free.value()?))
     }
 
     pub(super) fn memory_share(&self, now: Timestamp, stale_ms: i64) -> Option<Share> {
@@ -50,14 +53,20 @@ impl Container {
 
     /// Records the current memory usage as a share of the limit.
     pub(super) fn note_memory(&mut self) {
-        let share = self.memory.value().zip(self.limit()).filter(|(_, limit)| *limit > 0.0).map(|(used, limit)| used / limit);
+        let share = self
+            .memory
+            .value()
+            .zip(self.limit())
+            .filter(|(_, limit)| *limit > 0.0)
+            .map(|(used, limit)| used / limit);
         if self.shares.len() >= READINGS {
             self.shares.pop_front();
         }
         self.shares.extend(share);
     }
 
-    /// Records a restart. Returns true if memory was nearly full, which may be the only sign of an OOM kill.
+    /// Records a restart. Returns true if memory was nearly full, which may be the only sign of an
+    /// OOM kill.
     pub(super) fn restart(&mut self, at: Timestamp) -> bool {
         if self.restarted.len() >= LOOP_RESTARTS {
             self.restarted.pop_front();
@@ -70,7 +79,11 @@ impl Container {
 
     /// Returns true if the container is in a crash loop.
     pub(super) fn is_looping(&self, at: Timestamp) -> bool {
-        self.restarted.len() >= LOOP_RESTARTS && self.restarted.front().is_some_and(|first| at.since_ms(*first) <= LOOP_MS)
+        self.restarted.len() >= LOOP_RESTARTS
+            && self
+                .restarted
+                .front()
+                .is_some_and(|first| at.since_ms(*first) <= LOOP_MS)
     }
 
     pub(super) fn restarted_at(&self) -> Option<Timestamp> {

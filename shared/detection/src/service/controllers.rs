@@ -1,6 +1,8 @@
-//! Recognises controllers whose normal work looks like an intrusion: they read secrets, call the Kubernetes API or access the node.
+//! Recognises controllers whose normal work looks like an intrusion: they read secrets, call the
+//! Kubernetes API or access the node.
 //!
-//! An intruder can choose any name, so two of three properties must match: namespace, image and service account.
+//! An intruder can choose any name, so two of three properties must match: namespace, image and
+//! service account.
 
 use picket_core::signal::SecurityEvent;
 
@@ -36,8 +38,16 @@ use Activity::{CallsApi, ManagesNodes, ReadsSecrets};
 const CONTROLLERS: [Controller; 10] = [
     Controller {
         namespaces: &["cert-manager"],
-        images: &["jetstack/cert-manager-controller", "jetstack/cert-manager-cainjector", "jetstack/cert-manager-webhook"],
-        accounts: &["cert-manager", "cert-manager-cainjector", "cert-manager-webhook"],
+        images: &[
+            "jetstack/cert-manager-controller",
+            "jetstack/cert-manager-cainjector",
+            "jetstack/cert-manager-webhook",
+        ],
+        accounts: &[
+            "cert-manager",
+            "cert-manager-cainjector",
+            "cert-manager-webhook",
+        ],
         activities: &[CallsApi, ReadsSecrets],
     },
     Controller {
@@ -54,7 +64,10 @@ const CONTROLLERS: [Controller; 10] = [
     },
     Controller {
         namespaces: &["monitoring", "prometheus"],
-        images: &["prometheus-operator/prometheus-operator", "prometheus-operator/prometheus-config-reloader"],
+        images: &[
+            "prometheus-operator/prometheus-operator",
+            "prometheus-operator/prometheus-config-reloader",
+        ],
         accounts: &["prometheus-operator", "kube-prometheus-stack-operator"],
         activities: &[CallsApi, ReadsSecrets],
     },
@@ -73,13 +86,27 @@ const CONTROLLERS: [Controller; 10] = [
     Controller {
         namespaces: &["argocd"],
         images: &["argoproj/argocd"],
-        accounts: &["argocd-application-controller", "argocd-server", "argocd-repo-server"],
+        accounts: &[
+            "argocd-application-controller",
+            "argocd-server",
+            "argocd-repo-server",
+        ],
         activities: &[CallsApi, ReadsSecrets],
     },
     Controller {
         namespaces: &["flux-system"],
-        images: &["fluxcd/source-controller", "fluxcd/kustomize-controller", "fluxcd/helm-controller", "fluxcd/notification-controller"],
-        accounts: &["source-controller", "kustomize-controller", "helm-controller", "notification-controller"],
+        images: &[
+            "fluxcd/source-controller",
+            "fluxcd/kustomize-controller",
+            "fluxcd/helm-controller",
+            "fluxcd/notification-controller",
+        ],
+        accounts: &[
+            "source-controller",
+            "kustomize-controller",
+            "helm-controller",
+            "notification-controller",
+        ],
         activities: &[CallsApi, ReadsSecrets],
     },
     Controller {
@@ -98,7 +125,15 @@ const CONTROLLERS: [Controller; 10] = [
 
 /// The Falco rules that each activity triggers.
 const RULES: [(Activity, &[&str]); 3] = [
-    (CallsApi, &["Contact K8S API Server From Container", "K8s Serviceaccount Created", "K8s ConfigMap Created", "K8s ConfigMap Deleted"]),
+    (
+        CallsApi,
+        &[
+            "Contact K8S API Server From Container",
+            "K8s Serviceaccount Created",
+            "K8s ConfigMap Created",
+            "K8s ConfigMap Deleted",
+        ],
+    ),
     (
         ReadsSecrets,
         &[
@@ -132,13 +167,24 @@ const RULES: [(Activity, &[&str]); 3] = [
 
 /// Classifies an event by whether its activity is normal for the workload.
 pub(super) fn classify(event: &SecurityEvent) -> Classification {
-    let activity =
-        RULES.iter().find(|(_, rules)| rules.iter().any(|rule| rule.eq_ignore_ascii_case(&event.rule))).map(|(activity, _)| *activity);
+    let activity = RULES
+        .iter()
+        .find(|(_, rules)| {
+            rules
+                .iter()
+                .any(|rule| rule.eq_ignore_ascii_case(&event.rule))
+        })
+        .map(|(activity, _)| *activity);
     let who = Identity::of(event);
-    let known = CONTROLLERS.iter().find(|controller| who.is(controller)).map(|controller| controller.activities);
+    let known = CONTROLLERS
+        .iter()
+        .find(|controller| who.is(controller))
+        .map(|controller| controller.activities);
     match known.or_else(|| who.is_operator().then_some(&[CallsApi][..])) {
         None => Classification::Unknown,
-        Some(activities) if activity.is_some_and(|activity| activities.contains(&activity)) => Classification::Expected,
+        Some(activities) if activity.is_some_and(|activity| activities.contains(&activity)) => {
+            Classification::Expected
+        }
         Some(_) => Classification::Unusual,
     }
 }
@@ -151,33 +197,69 @@ struct Identity<'a> {
 
 impl<'a> Identity<'a> {
     fn of(event: &'a SecurityEvent) -> Self {
-        let field = |names: &[&str]| names.iter().find_map(|name| event.fields.get(*name)).map_or("", String::as_str);
-        let account = field(&["k8s.sa.name", "k8s.pod.serviceaccount", "k8smeta.sa.name", "ka.user.name"]);
+        let field = |names: &[&str]| {
+            names
+                .iter()
+                .find_map(|name| event.fields.get(*name))
+                .map_or("", String::as_str)
+        };
+        let account = field(&[
+            "k8s.sa.name",
+            "k8s.pod.serviceaccount",
+            "k8smeta.sa.name",
+            "ka.user.name",
+        ]);
         // The audit log writes `system:serviceaccount:NAMESPACE:NAME`.
-        let (in_namespace, account) = match account.strip_prefix("system:serviceaccount:").and_then(|rest| rest.split_once(':')) {
+        let (in_namespace, account) = match account
+            .strip_prefix("system:serviceaccount:")
+            .and_then(|rest| rest.split_once(':'))
+        {
             Some((namespace, account)) => (namespace, account),
             None => ("", account),
         };
-        let namespace = if in_namespace.is_empty() { event.resource.service.namespace.as_str() } else { in_namespace };
-        let image = field(&["container.image.repository", "container.image", "ka.req.pod.containers.image.repository"]);
-        Self { namespace, image: image.split('@').next().unwrap_or(image), account }
+        let namespace = if in_namespace.is_empty() {
+            event.resource.service.namespace.as_str()
+        } else {
+            in_namespace
+        };
+        let image = field(&[
+            "container.image.repository",
+            "container.image",
+            "ka.req.pod.containers.image.repository",
+        ]);
+        Self {
+            namespace,
+            image: image.split('@').next().unwrap_or(image),
+            account,
+        }
     }
 
     fn is(&self, controller: &Controller) -> bool {
         let image = self
             .image
             .rsplit_once('/')
-            .map_or(self.image, |(path, last)| &self.image[..path.len() + 1 + last.find(':').unwrap_or(last.len())]);
-        let has_image =
-            controller.images.iter().any(|known| image.strip_suffix(known).is_some_and(|rest| rest.is_empty() || rest.ends_with('/')));
-        let agrees = [controller.namespaces.contains(&self.namespace), has_image, controller.accounts.contains(&self.account)];
+            .map_or(self.image, |(path, last)| {
+                &self.image[..path.len() + 1 + last.find(':').unwrap_or(last.len())]
+            });
+        let has_image = controller.images.iter().any(|known| {
+            image
+                .strip_suffix(known)
+                .is_some_and(|rest| rest.is_empty() || rest.ends_with('/'))
+        });
+        let agrees = [
+            controller.namespaces.contains(&self.namespace),
+            has_image,
+            controller.accounts.contains(&self.account),
+        ];
         agrees.into_iter().filter(|one| *one).count() >= 2
     }
 
-    /// Returns true if "operator" appears in the image name and in the service account or namespace.
+    /// Returns true if "operator" appears in the image name and in the service account or
+    /// namespace.
     fn is_operator(&self) -> bool {
         let name = self.image.rsplit('/').next().unwrap_or_default();
-        name.contains("operator") && (self.account.contains("operator") || self.namespace.contains("operator"))
+        name.contains("operator")
+            && (self.account.contains("operator") || self.namespace.contains("operator"))
     }
 }
 
@@ -190,29 +272,63 @@ mod tests {
 
     fn judged(namespace: &str, rule: &str, fields: &[(&str, &str)]) -> Classification {
         classify(&SecurityEvent {
-            resource: Resource { service: ServiceId::new("east", namespace, "cert-manager"), ..Resource::default() },
+            resource: Resource {
+                service: ServiceId::new("east", namespace, "cert-manager"),
+                ..Resource::default()
+            },
             at: Timestamp(0),
             rule: rule.to_owned(),
             priority: "Warning".to_owned(),
             output: String::new(),
-            fields: fields.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect(),
+            fields: fields
+                .iter()
+                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
+                .collect(),
         })
     }
 
     #[test]
     fn two_of_three_must_agree() {
-        let image = ("container.image.repository", "registry.corp:5000/jetstack/cert-manager-controller");
+        let image = (
+            "container.image.repository",
+            "registry.corp:5000/jetstack/cert-manager-controller",
+        );
         let reads = "Read sensitive file untrusted";
-        assert_eq!(judged("cert-manager", reads, &[image]), Classification::Expected);
         assert_eq!(
-            judged("shop", "K8s Secret Get Successfully", &[("ka.user.name", "system:serviceaccount:cert-manager:cert-manager")]),
+            judged("cert-manager", reads, &[image]),
             Classification::Expected
         );
-        assert_eq!(judged("cert-manager", reads, &[("k8s.sa.name", "cert-manager")]), Classification::Expected);
-        assert_eq!(judged("cert-manager", reads, &[]), Classification::Unknown, "the namespace alone is not enough");
-        assert_eq!(judged("shop", reads, &[image]), Classification::Unknown, "an image can be borrowed");
         assert_eq!(
-            judged("cert-manager", reads, &[("container.image.repository", "evil/cert-manager-controller")]),
+            judged(
+                "shop",
+                "K8s Secret Get Successfully",
+                &[(
+                    "ka.user.name",
+                    "system:serviceaccount:cert-manager:cert-manager"
+                )]
+            ),
+            Classification::Expected
+        );
+        assert_eq!(
+            judged("cert-manager", reads, &[("k8s.sa.name", "cert-manager")]),
+            Classification::Expected
+        );
+        assert_eq!(
+            judged("cert-manager", reads, &[]),
+            Classification::Unknown,
+            "the namespace alone is not enough"
+        );
+        assert_eq!(
+            judged("shop", reads, &[image]),
+            Classification::Unknown,
+            "an image can be borrowed"
+        );
+        assert_eq!(
+            judged(
+                "cert-manager",
+                reads,
+                &[("container.image.repository", "evil/cert-manager-controller")]
+            ),
             Classification::Unknown
         );
         assert_eq!(
@@ -224,8 +340,17 @@ mod tests {
 
     #[test]
     fn an_operator_may_ask_the_api_and_no_more() {
-        let fields = [("container.image.repository", "quay.io/strimzi/operator"), ("k8s.sa.name", "strimzi-cluster-operator")];
-        assert_eq!(judged("kafka", "Contact K8S API Server From Container", &fields), Classification::Expected);
-        assert_eq!(judged("kafka", "Read sensitive file untrusted", &fields), Classification::Unusual);
+        let fields = [
+            ("container.image.repository", "quay.io/strimzi/operator"),
+            ("k8s.sa.name", "strimzi-cluster-operator"),
+        ];
+        assert_eq!(
+            judged("kafka", "Contact K8S API Server From Container", &fields),
+            Classification::Expected
+        );
+        assert_eq!(
+            judged("kafka", "Read sensitive file untrusted", &fields),
+            Classification::Unusual
+        );
     }
 }

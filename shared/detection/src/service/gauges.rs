@@ -1,6 +1,11 @@
-//! Watches application-specific gauges that Picket does not recognise. A streaming detector reports values unlike any earlier ones.
+//! Watches application-specific gauges that Picket does not recognise. A streaming detector reports
+//! values unlike any earlier ones.
 //!
-//! Among thousands of series, some always show new values. A novelty is therefore reported only if it is the highest of any series in the cluster for hours. The last of n values in random order is a record with probability 1 / n (A. Rényi, "Théorie des éléments saillants d'une suite d'observations", 1962), so there is about one false alarm per [`NoveltyRecords::WITHIN_MS`], regardless of the number of series.
+//! Among thousands of series, some always show new values. A novelty is therefore reported only if
+//! it is the highest of any series in the cluster for hours. The last of n values in random order
+//! is a record with probability 1 / n (A. Rényi, "Théorie des éléments saillants d'une suite
+//! d'observations", 1962), so there is about one false alarm per [`NoveltyRecords::WITHIN_MS`],
+//! regardless of the number of series.
 
 use super::{Detection, OBJECTS_MAX, ServiceState};
 use crate::settings::DetectionSettings;
@@ -49,10 +54,18 @@ impl NoveltyRecords {
 
     /// Adds a novelty. Returns true if it is a record.
     fn take(&mut self, at: Timestamp, novelty: f64) -> bool {
-        while self.candidates.front().is_some_and(|(then, _)| at.since_ms(*then) > Self::WITHIN_MS) {
+        while self
+            .candidates
+            .front()
+            .is_some_and(|(then, _)| at.since_ms(*then) > Self::WITHIN_MS)
+        {
             self.candidates.pop_front();
         }
-        while self.candidates.back().is_some_and(|(_, other)| *other <= novelty) {
+        while self
+            .candidates
+            .back()
+            .is_some_and(|(_, other)| *other <= novelty)
+        {
             self.candidates.pop_back();
         }
         let is_record = self.candidates.is_empty();
@@ -65,11 +78,22 @@ impl NoveltyRecords {
 
 impl Gauge {
     fn new() -> Self {
-        Self { sum: 0.0, count: 0, stream: StreamDetector::new(&StreamProfile::lean()), closed: None, reported: None }
+        Self {
+            sum: 0.0,
+            count: 0,
+            stream: StreamDetector::new(&StreamProfile::lean()),
+            closed: None,
+            reported: None,
+        }
     }
 
     /// Closes the window and passes its mean to the detector.
-    fn close(&mut self, now: Timestamp, settings: &DetectionSettings, records: &mut NoveltyRecords) {
+    fn close(
+        &mut self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+        records: &mut NoveltyRecords,
+    ) {
         if self.count == 0 {
             return;
         }
@@ -77,7 +101,10 @@ impl Gauge {
         let usual = self.stream.mean();
         let seen = self.stream.observe(now, value);
         let is_record = records.take(now, seen.novelty);
-        let gap_ms = self.closed.replace(now).map_or(0, |before| now.since_ms(before));
+        let gap_ms = self
+            .closed
+            .replace(now)
+            .map_or(0, |before| now.since_ms(before));
         if seen.is_alert() && is_record {
             // Scores of 1/2, 2/3 and 4/5 mean 1, 2 and 4 times the threshold.
             let times = seen.score / (1.0 - seen.score);
@@ -117,16 +144,35 @@ impl ServiceState {
     }
 
     /// Closes the windows of all gauges and returns their anomalies.
-    pub(super) fn unusual_gauges(&mut self, now: Timestamp, settings: &DetectionSettings, records: &mut NoveltyRecords) -> Vec<Detection> {
+    pub(super) fn unusual_gauges(
+        &mut self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+        records: &mut NoveltyRecords,
+    ) -> Vec<Detection> {
         for gauge in self.gauges.values_mut() {
             gauge.close(now, settings, records);
         }
-        let reported =
-            self.gauges.iter().filter_map(|(name, gauge)| Some((name, gauge.reported.filter(|reported| now <= reported.until)?)));
+        let reported = self.gauges.iter().filter_map(|(name, gauge)| {
+            Some((
+                name,
+                gauge.reported.filter(|reported| now <= reported.until)?,
+            ))
+        });
         reported
             .map(|(name, reported)| {
-                let direction = if reported.value >= reported.usual { Direction::Up } else { Direction::Down };
-                let mut found = self.detection(Symptom::MetricUnusual, DetectorKind::Baseline, name, reported.score, direction);
+                let direction = if reported.value >= reported.usual {
+                    Direction::Up
+                } else {
+                    Direction::Down
+                };
+                let mut found = self.detection(
+                    Symptom::MetricUnusual,
+                    DetectorKind::Baseline,
+                    name,
+                    reported.score,
+                    direction,
+                );
                 found.anomaly = Anomaly {
                     value: reported.value,
                     expected: reported.usual,
@@ -155,13 +201,18 @@ mod tests {
             for tick in 0..ticks {
                 for _ in 0..series {
                     // Knuth's generator (MMIX).
-                    state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+                    state = state
+                        .wrapping_mul(6_364_136_223_846_793_005)
+                        .wrapping_add(1_442_695_040_888_963_407);
                     let novelty = (state >> 11) as f64 / (1_u64 << 53) as f64;
                     let is_record = records.take(Timestamp(tick * 60_000), novelty);
                     reported += u32::from(is_record && tick > ticks / 4);
                 }
             }
-            assert!(reported <= 12, "{reported} records of {series} series in three times the time");
+            assert!(
+                reported <= 12,
+                "{reported} records of {series} series in three times the time"
+            );
         }
     }
 
@@ -171,6 +222,9 @@ mod tests {
         records.take(Timestamp(0), 1.0);
         assert!(records.take(Timestamp(1_000), 5.0));
         assert!(!records.take(Timestamp(2_000), 4.0));
-        assert!(records.take(Timestamp(2_001 + NoveltyRecords::WITHIN_MS), 2.0), "the greater one is too old, 4.0 as well");
+        assert!(
+            records.take(Timestamp(2_001 + NoveltyRecords::WITHIN_MS), 2.0),
+            "the greater one is too old, 4.0 as well"
+        );
     }
 }

@@ -7,15 +7,31 @@ use picket_core::time::Timestamp;
 use std::cmp::Reverse;
 
 impl ServiceState {
-    /// Updates the idle time up to `now`, from the `replicas` pods that reported last. This ignores pods that were replaced or scaled down. If fewer pods report, the service counts as unmeasured.
-    pub fn idleness(&mut self, replicas: u32, now: Timestamp, settings: &DetectionSettings) -> Idleness {
-        let mut pods: Vec<ReportRun> = self.pods.values().filter_map(Pod::requests_reported).collect();
+    /// Updates the idle time up to `now`, from the `replicas` pods that reported last. This ignores
+    /// pods that were replaced or scaled down. If fewer pods report, the service counts as
+    /// unmeasured.
+    pub fn idleness(
+        &mut self,
+        replicas: u32,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Idleness {
+        let mut pods: Vec<ReportRun> = self
+            .pods
+            .values()
+            .filter_map(Pod::requests_reported)
+            .collect();
         pods.sort_unstable_by_key(|reported| Reverse(reported.until()));
-        let reported = pods.get(..replicas as usize).and_then(|pods| pods.iter().copied().reduce(ReportRun::common));
+        let reported = pods
+            .get(..replicas as usize)
+            .and_then(|pods| pods.iter().copied().reduce(ReportRun::common));
         let now = self.arrival.sender_time(now);
         if let Some(reported) = reported {
             self.requests.count(reported, now);
         }
-        self.requests.idleness(settings.idle_window_ms, reported.is_some_and(|reported| reported.is_current(now)))
+        self.requests.idleness(
+            settings.idle_window_ms,
+            reported.is_some_and(|reported| reported.is_current(now)),
+        )
     }
 }

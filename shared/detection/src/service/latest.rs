@@ -33,7 +33,9 @@ impl Latest {
 
     /// Returns the value unless it is stale.
     pub(super) fn fresh(&self, now: Timestamp, stale_ms: i64) -> Option<f64> {
-        self.last.filter(|(at, _)| now.since_ms(*at) <= self.cadence.timeout_ms(stale_ms)).map(|(_, value)| value)
+        self.last
+            .filter(|(at, _)| now.since_ms(*at) <= self.cadence.timeout_ms(stale_ms))
+            .map(|(_, value)| value)
     }
 
     pub(super) const fn cadence(&self) -> Cadence {
@@ -53,18 +55,37 @@ pub(super) struct Share {
 
 impl Share {
     /// Divides `part` by `whole`. Limits rarely change, so `whole` may be of any age.
-    pub(super) fn of(part: &Latest, whole: Option<f64>, now: Timestamp, stale_ms: i64) -> Option<Self> {
-        let (value, whole) = (part.fresh(now, stale_ms)?, whole.filter(|whole| *whole > 0.0)?);
-        Some(Self { value: value / whole, read: part.last()?.0, every_ms: part.cadence().last_ms() })
+    pub(super) fn of(
+        part: &Latest,
+        whole: Option<f64>,
+        now: Timestamp,
+        stale_ms: i64,
+    ) -> Option<Self> {
+        let (value, whole) = (
+            part.fresh(now, stale_ms)?,
+            whole.filter(|whole| *whole > 0.0)?,
+        );
+        Some(Self {
+            value: value / whole,
+            read: part.last()?.0,
+            every_ms: part.cadence().last_ms(),
+        })
     }
 
     /// The higher of two, with the newer reading.
     pub(super) fn highest(self, other: Self) -> Self {
-        Self { value: self.value.max(other.value), ..self.newest(other) }
+        Self {
+            value: self.value.max(other.value),
+            ..self.newest(other)
+        }
     }
 
     /// The newer reading and the shorter interval of two.
     pub(super) fn newest(self, other: Self) -> Self {
-        Self { value: self.value, read: self.read.max(other.read), every_ms: self.every_ms.min(other.every_ms) }
+        Self {
+            value: self.value,
+            read: self.read.max(other.read),
+            every_ms: self.every_ms.min(other.every_ms),
+        }
     }
 }

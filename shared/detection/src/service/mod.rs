@@ -118,7 +118,8 @@ pub(crate) struct ServiceState {
     gauges: BTreeMap<String, gauges::Gauge>,
     /// Time that runtimes have kept their programs waiting, by series.
     pauses: BTreeMap<String, Processes>,
-    /// For each condition: its gate, the time of the last evaluated reading, and the detector that last found it met.
+    /// For each condition: its gate, the time of the last evaluated reading, and the detector that
+    /// last found it met.
     gates: BTreeMap<(Symptom, Option<String>), (Gate, Timestamp, DetectorKind)>,
     joint: JointDetector,
     long: UsageHistory,
@@ -189,17 +190,29 @@ impl ServiceState {
         &mut self.arrival
     }
 
-    /// Returns the pods that still report. A pod that misses a report which its siblings made counts as gone.
+    /// Returns the pods that still report. A pod that misses a report which its siblings made
+    /// counts as gone.
     fn live_pods(&self, settings: &DetectionSettings) -> impl Iterator<Item = &Pod> {
-        let newest = self.pods.values().map(|pod| pod.last_seen).max().unwrap_or_default();
+        let newest = self
+            .pods
+            .values()
+            .map(|pod| pod.last_seen)
+            .max()
+            .unwrap_or_default();
         let silent_ms = settings.interval_ms + settings.interval_ms / 2;
-        self.pods.values().filter(move |pod| newest.since_ms(pod.last_seen) <= pod.cadence.overdue_ms(silent_ms))
+        self.pods
+            .values()
+            .filter(move |pod| newest.since_ms(pod.last_seen) <= pod.cadence.overdue_ms(silent_ms))
     }
 
-    /// Returns the highest burn rate of the service's error budgets. Values that are no longer reported are ignored.
+    /// Returns the highest burn rate of the service's error budgets. Values that are no longer
+    /// reported are ignored.
     pub fn burn_rate(&self, now: Timestamp, settings: &DetectionSettings) -> Option<f64> {
         let stamped = self.arrival.sender_time(now);
-        self.burn_rates.values().filter_map(|rate| rate.fresh(stamped, settings.stale_ms())).reduce(f64::max)
+        self.burn_rates
+            .values()
+            .filter_map(|rate| rate.fresh(stamped, settings.stale_ms()))
+            .reduce(f64::max)
     }
 
     pub fn series(&self) -> impl Iterator<Item = &Series> {
@@ -209,5 +222,7 @@ impl ServiceState {
 
 /// A stable hash of a name: the forest's seed must not change with the compiler's hasher.
 fn fnv1a(text: &str) -> u64 {
-    text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+    text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    })
 }

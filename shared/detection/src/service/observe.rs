@@ -25,7 +25,8 @@ impl ServiceState {
         let name = sender(resource);
         if !self.pods.contains_key(name) {
             if self.pods.len() >= PODS_MAX {
-                self.pods.retain(|_, pod| at.since_ms(pod.last_seen) < POD_EXPIRY_MS);
+                self.pods
+                    .retain(|_, pod| at.since_ms(pod.last_seen) < POD_EXPIRY_MS);
             }
             if self.pods.len() >= PODS_MAX {
                 self.left_out += 1;
@@ -43,12 +44,24 @@ impl ServiceState {
     }
 
     /// Processes a metric point about `resource`.
-    pub fn observe_metric(&mut self, point: &MetricPoint, resource: &Resource, settings: &DetectionSettings, changes: &mut ChangeLog) {
-        let context = ReadingContext { resource, at: point.at, settings };
+    pub fn observe_metric(
+        &mut self,
+        point: &MetricPoint,
+        resource: &Resource,
+        settings: &DetectionSettings,
+        changes: &mut ChangeLog,
+    ) {
+        let context = ReadingContext {
+            resource,
+            at: point.at,
+            settings,
+        };
         match meaning(point) {
             Meaning::Calls(calls) => self.observe_calls(point, resource, &calls, settings),
             Meaning::Reading(reading) if !reading.value.is_finite() => {}
-            Meaning::Reading(reading) if reading.measure.supports() => self.observe_support(point, resource, reading),
+            Meaning::Reading(reading) if reading.measure.supports() => {
+                self.observe_support(point, resource, reading)
+            }
             Meaning::Reading(reading) => match reading.measure {
                 Measure::ReplicasDesired => self.observe_desired(point.at, reading.value, changes),
                 Measure::ReplicasAvailable => drop(self.available.set(point.at, reading.value)),
@@ -70,19 +83,35 @@ impl ServiceState {
         }
     }
 
-    /// Processes a metric that gives more detail about trouble. A counter of pauses is converted into the share of each interval that the
-    /// program waited.
+    /// Processes a metric that gives more detail about trouble. A counter of pauses is converted
+    /// into the share of each interval that the program waited.
     fn observe_support(&mut self, point: &MetricPoint, resource: &Resource, reading: Reading<'_>) {
         let (temporality, start) = match point.value {
             MetricValue::Gauge { .. } => return self.observe_other_gauge(point, reading.value),
-            MetricValue::Sum { temporality, start, .. } | MetricValue::Histogram { temporality, start, .. } => (temporality, start),
+            MetricValue::Sum {
+                temporality, start, ..
+            }
+            | MetricValue::Histogram {
+                temporality, start, ..
+            } => (temporality, start),
         };
         let key = format!("{} {}", sender(resource), series_of(point));
-        if reading.measure != Measure::RuntimePause || (self.pauses.len() >= OBJECTS_MAX && !self.pauses.contains_key(&key)) {
+        if reading.measure != Measure::RuntimePause
+            || (self.pauses.len() >= OBJECTS_MAX && !self.pauses.contains_key(&key))
+        {
             return;
         }
-        let total = MetricValue::Sum { value: reading.value, monotonic: true, temporality, start };
-        let (step, _) = self.pauses.entry(key).or_default().advance(point.at, &total, None);
+        let total = MetricValue::Sum {
+            value: reading.value,
+            monotonic: true,
+            temporality,
+            start,
+        };
+        let (step, _) = self
+            .pauses
+            .entry(key)
+            .or_default()
+            .advance(point.at, &total, None);
         if let Some(step) = step {
             self.observe_other_gauge(point, step.count / (step.dt_ms as f64 / 1_000.0));
         }
@@ -93,7 +122,12 @@ impl ServiceState {
         self.desired.set(at, value);
         if let Some(before) = before.filter(|before| (before - value).abs() >= 0.5) {
             self.desired_changed = Some(self.arrival.arrival_time(at));
-            changes.push(&self.id, ChangeKind::Scaling, self.arrival.local_time(at), format!("desired replicas {before} became {value}"));
+            changes.push(
+                &self.id,
+                ChangeKind::Scaling,
+                self.arrival.local_time(at),
+                format!("desired replicas {before} became {value}"),
+            );
         }
     }
 
@@ -112,12 +146,17 @@ impl ServiceState {
     }
 
     fn observe_certificate(&mut self, reading: Reading<'_>, at: Timestamp) {
-        let Some(certificate) = reading.object else { return };
+        let Some(certificate) = reading.object else {
+            return;
+        };
         if self.certificates.len() >= OBJECTS_MAX && !self.certificates.contains_key(certificate) {
             self.left_out += 1;
             return;
         }
-        let entry = self.certificates.entry(certificate.to_owned()).or_insert((at, reading.value));
+        let entry = self
+            .certificates
+            .entry(certificate.to_owned())
+            .or_insert((at, reading.value));
         if at >= entry.0 {
             *entry = (at, reading.value);
         }
@@ -129,28 +168,55 @@ impl ServiceState {
             self.left_out += 1;
             return;
         }
-        self.burn_rates.entry(objective.to_owned()).or_default().set(at, reading.value);
+        self.burn_rates
+            .entry(objective.to_owned())
+            .or_default()
+            .set(at, reading.value);
     }
 
     fn observe_pool(&mut self, reading: Reading<'_>, context: ReadingContext<'_>) {
-        let pool = self.pod(context.resource, context.at).and_then(|pod| pod.pool(reading.object.unwrap_or("")));
+        let pool = self
+            .pod(context.resource, context.at)
+            .and_then(|pod| pod.pool(reading.object.unwrap_or("")));
         let Some(pool) = pool else { return };
-        let value = if reading.measure == Measure::PoolUse { &mut pool.used } else { &mut pool.limit };
+        let value = if reading.measure == Measure::PoolUse {
+            &mut pool.used
+        } else {
+            &mut pool.limit
+        };
         value.set(context.at, reading.value);
     }
 
-    fn observe_container(&mut self, point: &MetricPoint, reading: Reading<'_>, context: ReadingContext<'_>) {
-        let ReadingContext { resource, at, settings } = context;
-        let named = resource.attributes.get("k8s.container.name").map_or("", String::as_str);
+    fn observe_container(
+        &mut self,
+        point: &MetricPoint,
+        reading: Reading<'_>,
+        context: ReadingContext<'_>,
+    ) {
+        let ReadingContext {
+            resource,
+            at,
+            settings,
+        } = context;
+        let named = resource
+            .attributes
+            .get("k8s.container.name")
+            .map_or("", String::as_str);
         let name = if reading.whole_pod { "" } else { named };
         let is_main = !reading.whole_pod && (self.main.is_empty() || self.main == name);
         match reading.measure {
-            Measure::MemoryUse if is_main => self.long.memory(at, reading.value, settings.long_window_ms),
+            Measure::MemoryUse if is_main => {
+                self.long.memory(at, reading.value, settings.long_window_ms)
+            }
             Measure::CpuUse if is_main => self.long.cpu(at, reading.value, settings.long_window_ms),
-            Measure::MemoryLimit => self.forget_memory_of_other_limits(resource, name, reading.value),
+            Measure::MemoryLimit => {
+                self.forget_memory_of_other_limits(resource, name, reading.value)
+            }
             _ => {}
         }
-        let Some(container) = self.pod(resource, at).and_then(|pod| pod.container(name)) else { return };
+        let Some(container) = self.pod(resource, at).and_then(|pod| pod.container(name)) else {
+            return;
+        };
         match reading.measure {
             Measure::MemoryUse => {
                 if container.memory.set(at, reading.value) {
@@ -158,11 +224,16 @@ impl ServiceState {
                 }
             }
             Measure::Restarts => {
-                let reason = reason_of(point, resource, "k8s.container.status.last_terminated_reason");
+                let reason = reason_of(
+                    point,
+                    resource,
+                    "k8s.container.status.last_terminated_reason",
+                );
                 self.observe_restarts(context, name, reading.value, reason);
             }
             Measure::Ready => {
-                let looping = reason_of(point, resource, "k8s.container.status.waiting_reason") == Some("CrashLoopBackOff");
+                let looping = reason_of(point, resource, "k8s.container.status.waiting_reason")
+                    == Some("CrashLoopBackOff");
                 container.looping.set(at, f64::from(u8::from(looping)));
             }
             Measure::CpuTime => self.observe_start(context, name, point),
@@ -174,16 +245,25 @@ impl ServiceState {
         }
     }
 
-    /// Removes the memory history if the container gets another limit. The working set is judged as a share of the limit, so earlier shares
-    /// cannot be compared.
+    /// Removes the memory history if the container gets another limit. The working set is judged as
+    /// a share of the limit, so earlier shares cannot be compared.
     fn forget_memory_of_other_limits(&mut self, resource: &Resource, container: &str, limit: f64) {
         let is_other = |known: f64| (known - limit).abs() > 0.01 * known;
-        let own = self.pods.get(sender(resource)).and_then(|pod| pod.containers.get(container)?.memory_limit.value());
+        let own = self
+            .pods
+            .get(sender(resource))
+            .and_then(|pod| pod.containers.get(container)?.memory_limit.value());
         if own.is_some_and(|known| !is_other(known)) {
             return;
         }
-        let others = self.pods.values().filter_map(|pod| pod.containers.get(container)?.memory_limit.last());
-        if others.max_by_key(|(at, _)| *at).is_some_and(|(_, known)| is_other(known)) {
+        let others = self
+            .pods
+            .values()
+            .filter_map(|pod| pod.containers.get(container)?.memory_limit.last());
+        if others
+            .max_by_key(|(at, _)| *at)
+            .is_some_and(|(_, known)| is_other(known))
+        {
             for label in ["", container] {
                 self.series.remove(&SeriesKey::Memory(label).name());
             }
@@ -191,10 +271,23 @@ impl ServiceState {
         }
     }
 
-    /// Records restarts. Only an increase counts, because the gauge contains their number since the pod was created and not their times.
-    fn observe_restarts(&mut self, context: ReadingContext<'_>, name: &str, value: f64, reason: Option<&str>) {
-        let ReadingContext { resource, at, settings } = context;
-        let Some(container) = self.pod(resource, at).and_then(|pod| pod.container(name)) else { return };
+    /// Records restarts. Only an increase counts, because the gauge contains their number since the
+    /// pod was created and not their times.
+    fn observe_restarts(
+        &mut self,
+        context: ReadingContext<'_>,
+        name: &str,
+        value: f64,
+        reason: Option<&str>,
+    ) {
+        let ReadingContext {
+            resource,
+            at,
+            settings,
+        } = context;
+        let Some(container) = self.pod(resource, at).and_then(|pod| pod.container(name)) else {
+            return;
+        };
         let before = container.restarts.value();
         if !container.restarts.set(at, value) {
             return;
@@ -204,12 +297,29 @@ impl ServiceState {
             return;
         }
         let was_full = container.restart(at);
-        let (is_looping, hold_ms) = (container.is_looping(at), container.restarts.cadence().timeout_ms(settings.event_hold_ms));
-        // Requests that the container had not reported are lost, possibly including the one that made it crash.
+        let (is_looping, hold_ms) = (
+            container.is_looping(at),
+            container
+                .restarts
+                .cadence()
+                .timeout_ms(settings.event_hold_ms),
+        );
+        // Requests that the container had not reported are lost, possibly including the one that
+        // made it crash.
         self.requests.begin(at);
         let count = rose.min(1_000.0).round() as u64;
         let mut record_event = |symptom, series: &str| {
-            self.record_event(symptom, killed(symptom, name), Event { at, count, pod: resource.pod.clone(), series, hold_ms });
+            self.record_event(
+                symptom,
+                killed(symptom, name),
+                Event {
+                    at,
+                    count,
+                    pod: resource.pod.clone(),
+                    series,
+                    hold_ms,
+                },
+            );
         };
         // By default, collectors do not report the reason. Then the last memory readings decide.
         if reason == Some("OOMKilled") || (reason.is_none() && was_full) {
@@ -221,39 +331,74 @@ impl ServiceState {
         record_event(Symptom::Restarts, "k8s.container.restarts");
     }
 
-    /// Detects a restart when a container's CPU time starts anew. It counts only if the container's restarts are not reported.
+    /// Detects a restart when a container's CPU time starts anew. It counts only if the container's
+    /// restarts are not reported.
     fn observe_start(&mut self, context: ReadingContext<'_>, name: &str, point: &MetricPoint) {
-        let Some(begun) = crate::counter::start_time(context.at, &point.value) else { return };
-        let Some(container) = self.pod(context.resource, context.at).and_then(|pod| pod.container(name)) else { return };
-        let started_again = container.started.replace(begun).is_some_and(|before| begun > before);
+        let Some(begun) = crate::counter::start_time(context.at, &point.value) else {
+            return;
+        };
+        let Some(container) = self
+            .pod(context.resource, context.at)
+            .and_then(|pod| pod.container(name))
+        else {
+            return;
+        };
+        let started_again = container
+            .started
+            .replace(begun)
+            .is_some_and(|before| begun > before);
         if !started_again || name.is_empty() || container.restarts.last().is_some() {
             return;
         }
-        let (was_full, hold_ms) = (container.restart(begun), container.memory.cadence().timeout_ms(context.settings.event_hold_ms));
+        let (was_full, hold_ms) = (
+            container.restart(begun),
+            container
+                .memory
+                .cadence()
+                .timeout_ms(context.settings.event_hold_ms),
+        );
         self.requests.begin(context.at);
-        let symptoms = [Some(Symptom::Restarts), was_full.then_some(Symptom::OomKilled)];
+        let symptoms = [
+            Some(Symptom::Restarts),
+            was_full.then_some(Symptom::OomKilled),
+        ];
         for symptom in symptoms.into_iter().flatten() {
             let pod = context.resource.pod.clone();
-            let event = Event { at: context.at, count: 1, pod, series: "start of container.cpu.time", hold_ms };
+            let event = Event {
+                at: context.at,
+                count: 1,
+                pod,
+                series: "start of container.cpu.time",
+                hold_ms,
+            };
             self.record_event(symptom, killed(symptom, name), event);
         }
     }
 
     fn record_event(&mut self, symptom: Symptom, object: Option<String>, event: Event<'_>) {
-        let Event { at, count, pod, series, hold_ms } = event;
+        let Event {
+            at,
+            count,
+            pod,
+            series,
+            hold_ms,
+        } = event;
         let key = (symptom, object);
         if !self.recent_events.contains_key(&key) && self.recent_events.len() >= OBJECTS_MAX {
             self.left_out += 1;
             return;
         }
-        let entry = self.recent_events.entry(key).or_insert_with(|| RecentEvent {
-            first: at,
-            last: at,
-            count: 0,
-            pod: pod.clone(),
-            series: series.to_owned(),
-            hold_ms,
-        });
+        let entry = self
+            .recent_events
+            .entry(key)
+            .or_insert_with(|| RecentEvent {
+                first: at,
+                last: at,
+                count: 0,
+                pod: pod.clone(),
+                series: series.to_owned(),
+                hold_ms,
+            });
         entry.count += count;
         entry.hold_ms = entry.hold_ms.max(hold_ms);
         if at >= entry.last {
@@ -263,18 +408,40 @@ impl ServiceState {
     }
 
     /// Processes a log record about `resource`.
-    pub fn observe_log(&mut self, log: &LogRecord, resource: &Resource, settings: &DetectionSettings, changes: &mut ChangeLog) {
+    pub fn observe_log(
+        &mut self,
+        log: &LogRecord,
+        resource: &Resource,
+        settings: &DetectionSettings,
+        changes: &mut ChangeLog,
+    ) {
         let Some(reason) = attribute(log, "k8s.event.reason") else {
             self.error_logs += u64::from(is_error(log));
             return;
         };
-        let pod = || attribute(log, "k8s.pod.name").map(str::to_owned).or_else(|| resource.pod.clone());
-        let event = |series| Event { at: log.at, count: 1, pod: pod(), series, hold_ms: settings.event_hold_ms };
+        let pod = || {
+            attribute(log, "k8s.pod.name")
+                .map(str::to_owned)
+                .or_else(|| resource.pod.clone())
+        };
+        let event = |series| Event {
+            at: log.at,
+            count: 1,
+            pod: pod(),
+            series,
+            hold_ms: settings.event_hold_ms,
+        };
         match reason {
             "OOMKilling" => self.record_event(Symptom::OomKilled, None, event("event OOMKilling")),
-            "FailedScheduling" => self.record_event(Symptom::FailedScheduling, None, event("event FailedScheduling")),
+            "FailedScheduling" => self.record_event(
+                Symptom::FailedScheduling,
+                None,
+                event("event FailedScheduling"),
+            ),
             // The same reason is used for images that cannot be pulled, which is not a crash.
-            "BackOff" if log.body.contains("restarting failed") => self.record_event(Symptom::CrashLoop, None, event("event BackOff")),
+            "BackOff" if log.body.contains("restarting failed") => {
+                self.record_event(Symptom::CrashLoop, None, event("event BackOff"))
+            }
             reason => {
                 self.observe_scaled_set(log, reason, changes);
                 changes.observe_event(log, &self.id, reason, self.arrival.local_time(log.at));
@@ -285,10 +452,15 @@ impl ServiceState {
 
 /// Returns why a container terminated or is waiting, if its collector reports the reason.
 fn reason_of<'a>(point: &'a MetricPoint, resource: &'a Resource, key: &str) -> Option<&'a str> {
-    point.attributes.get(key).or_else(|| resource.attributes.get(key)).map(String::as_str)
+    point
+        .attributes
+        .get(key)
+        .or_else(|| resource.attributes.get(key))
+        .map(String::as_str)
 }
 
-/// Returns the name of a container that was killed for memory, because its limit is the one to raise.
+/// Returns the name of a container that was killed for memory, because its limit is the one to
+/// raise.
 fn killed(symptom: Symptom, container: &str) -> Option<String> {
     (symptom == Symptom::OomKilled && !container.is_empty()).then(|| container.to_owned())
 }
@@ -322,8 +494,11 @@ impl Container {
 impl Volume {
     fn observe_size(&mut self, at: Timestamp, value: f64) {
         let before = self.capacity.value();
-        // The size has changed, so earlier values of the free space are not comparable with new ones.
-        if self.capacity.set(at, value) && before.is_some_and(|before| (value - before).abs() > 0.01 * before.abs()) {
+        // The size has changed, so earlier values of the free space are not comparable with new
+        // ones.
+        if self.capacity.set(at, value)
+            && before.is_some_and(|before| (value - before).abs() > 0.01 * before.abs())
+        {
             self.available.clear();
         }
     }

@@ -50,7 +50,12 @@ pub(super) struct Pod {
 /// Identifies a sender within a service by its pod, or else its process, or else its host.
 pub(super) fn sender(resource: &Resource) -> &str {
     let attribute = |key: &str| resource.attributes.get(key).map(String::as_str);
-    resource.pod.as_deref().or_else(|| attribute("service.instance.id")).or_else(|| attribute("host.name")).unwrap_or("")
+    resource
+        .pod
+        .as_deref()
+        .or_else(|| attribute("service.instance.id"))
+        .or_else(|| attribute("host.name"))
+        .unwrap_or("")
 }
 
 impl Pod {
@@ -64,23 +69,40 @@ impl Pod {
     }
 
     /// Returns the share of each container, or that of the whole pod if no container has one.
-    pub(super) fn shares(&self, of: impl Fn(&Container) -> Option<Share>) -> impl Iterator<Item = (&str, Share)> {
-        let all: Vec<_> = self.containers.iter().filter_map(|(name, container)| Some((name.as_str(), of(container)?))).collect();
+    pub(super) fn shares(
+        &self,
+        of: impl Fn(&Container) -> Option<Share>,
+    ) -> impl Iterator<Item = (&str, Share)> {
+        let all: Vec<_> = self
+            .containers
+            .iter()
+            .filter_map(|(name, container)| Some((name.as_str(), of(container)?)))
+            .collect();
         let named = all.iter().any(|(name, _)| !name.is_empty());
-        all.into_iter().filter(move |(name, _)| !named || !name.is_empty())
+        all.into_iter()
+            .filter(move |(name, _)| !named || !name.is_empty())
     }
 
     pub(super) fn cpu_share(&self, now: Timestamp, stale_ms: i64) -> Option<Share> {
-        self.shares(|c| c.cpu_share(now, stale_ms)).map(|(_, share)| share).reduce(Share::highest)
+        self.shares(|c| c.cpu_share(now, stale_ms))
+            .map(|(_, share)| share)
+            .reduce(Share::highest)
     }
 
     pub(super) fn pool_share(&self, now: Timestamp, stale_ms: i64) -> Option<Share> {
-        self.pools.values().filter_map(|pool| Share::of(&pool.used, pool.limit.value(), now, stale_ms)).reduce(Share::highest)
+        self.pools
+            .values()
+            .filter_map(|pool| Share::of(&pool.used, pool.limit.value(), now, stale_ms))
+            .reduce(Share::highest)
     }
 
     /// Returns the time that all of the pod's request counters cover, or `None` if it has none.
     pub(super) fn requests_reported(&self) -> Option<ReportRun> {
-        self.counters.values().filter(|c| c.served).filter_map(|c| c.processes.reports()).reduce(ReportRun::common)
+        self.counters
+            .values()
+            .filter(|c| c.served)
+            .filter_map(|c| c.processes.reports())
+            .reduce(ReportRun::common)
     }
 }
 

@@ -12,23 +12,36 @@ use picket_core::foreign::LastWrites;
 use picket_core::ports::{PeakRatios, Readings};
 use picket_core::time::Timestamp;
 
-/// The latest values are compared with the peak of this period, in ms. It covers at least `PEAK_REPORTS` reports.
+/// The latest values are compared with the peak of this period, in ms. It covers at least
+/// `PEAK_REPORTS` reports.
 const PEAK_WITHIN_MS: i64 = 60_000;
 const PEAK_REPORTS: i64 = 6;
-/// Spans are samples. A service that only spans describe counts as reporting once a minute, because fewer spans are too few to judge by.
+/// Spans are samples. A service that only spans describe counts as reporting once a minute, because
+/// fewer spans are too few to judge by.
 const SAMPLED_MS: i64 = 60_000;
-/// A container counts as measured if its usage was reported within this time, in ms, however rarely its collector reports.
+/// A container counts as measured if its usage was reported within this time, in ms, however rarely
+/// its collector reports.
 const READ_WITHIN_MS: i64 = 300_000;
 /// If a container restarted within this time, in ms, the service's trouble is attributed to it.
 const RECENT_RESTART_MS: i64 = 600_000;
 
 impl ServiceState {
-    /// Returns the name of the main container: the one that restarted last, because a remedy is meant for it, or else the one that uses the
-    /// most memory. Proxies and other helpers beside a program are small.
+    /// Returns the name of the main container: the one that restarted last, because a remedy is
+    /// meant for it, or else the one that uses the most memory. Proxies and other helpers beside a
+    /// program are small.
     pub(super) fn main_container(&self) -> String {
-        let all = || self.pods.values().flat_map(|pod| &pod.containers).filter(|(name, _)| !name.is_empty());
+        let all = || {
+            self.pods
+                .values()
+                .flat_map(|pod| &pod.containers)
+                .filter(|(name, _)| !name.is_empty())
+        };
         let order = |c: &Container| {
-            (c.restarted_at().filter(|at| self.last_seen.since_ms(*at) <= RECENT_RESTART_MS), c.memory.value().unwrap_or(0.0))
+            (
+                c.restarted_at()
+                    .filter(|at| self.last_seen.since_ms(*at) <= RECENT_RESTART_MS),
+                c.memory.value().unwrap_or(0.0),
+            )
         };
         let main = all().max_by(|(_, a), (_, b)| {
             let ((a_ended, a_bytes), (b_ended, b_bytes)) = (order(a), order(b));
@@ -37,25 +50,48 @@ impl ServiceState {
         main.map_or_else(String::new, |(name, _)| name.clone())
     }
 
-    /// Returns the value of the newest pod that reports one. After a change of limits, the values of older pods are outdated.
+    /// Returns the value of the newest pod that reports one. After a change of limits, the values
+    /// of older pods are outdated.
     pub(super) fn newest(&self, of: impl Fn(&Container) -> Latest) -> Option<f64> {
         let of_pod = |pod: &Pod| {
-            let named = pod.containers.get(&self.main).and_then(|container| of(container).last());
+            let named = pod
+                .containers
+                .get(&self.main)
+                .and_then(|container| of(container).last());
             named.or_else(|| of(pod.containers.get("")?).last())
         };
-        self.pods.values().filter_map(of_pod).max_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1))).map(|(_, v)| v)
+        self.pods
+            .values()
+            .filter_map(of_pod)
+            .max_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)))
+            .map(|(_, v)| v)
     }
 
-    pub fn readings(&self, now: Timestamp, settings: &DetectionSettings, revision: Option<(i64, i64)>) -> Readings {
+    pub fn readings(
+        &self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+        revision: Option<(i64, i64)>,
+    ) -> Readings {
         let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
         let long = self.long.summary().unwrap_or_default();
         let main = self.main.clone();
         let limit = self.newest(|c| c.memory_limit);
-        let memory = self.series_named(SeriesKey::Memory(&main)).or_else(|| self.series_named(SeriesKey::Memory("")));
-        let highest_fraction = memory.and_then(|s| s.history().iter().map(|(_, v)| *v).reduce(f64::max)).zip(limit).map(|(f, l)| f * l);
+        let memory = self
+            .series_named(SeriesKey::Memory(&main))
+            .or_else(|| self.series_named(SeriesKey::Memory("")));
+        let highest_fraction = memory
+            .and_then(|s| s.history().iter().map(|(_, v)| *v).reduce(f64::max))
+            .zip(limit)
+            .map(|(f, l)| f * l);
         let volumes = self.volumes.iter().filter_map(|(claim, v)| {
             let growth = forecast::significant_fall(&v.available, 0.0).map_or(0.0, |f| f.per_s);
-            Some((claim.clone(), v.capacity.value()?, v.available.back()?.1, growth))
+            Some((
+                claim.clone(),
+                v.capacity.value()?,
+                v.available.back()?.1,
+                growth,
+            ))
         });
         Readings {
             memory_limit_bytes: limit,
@@ -70,9 +106,15 @@ impl ServiceState {
             memory_request_bytes: self.newest(|c| c.memory_request),
             replicas_desired: self.desired.value().map(|v| v.clamp(0.0, 1e6) as u32),
             request_rate: self.request_rate(now, settings),
-            request_rate_usual: self.series_named(SeriesKey::Rate).and_then(Series::usual_if_known),
+            request_rate_usual: self
+                .series_named(SeriesKey::Rate)
+                .and_then(Series::usual_if_known),
             volumes: volumes.collect(),
-            certificates: self.certificates.iter().map(|(secret, (_, left_s))| (secret.clone(), *left_s)).collect(),
+            certificates: self
+                .certificates
+                .iter()
+                .map(|(secret, (_, left_s))| (secret.clone(), *left_s))
+                .collect(),
             revision,
             container: Some(main).filter(|name| !name.is_empty()),
             containers: Vec::new(),
@@ -92,58 +134,108 @@ impl ServiceState {
         }
     }
 
-    /// Returns when the requests that the service serves were last reported, by our clock, and the usual time between two reports in ms.
+    /// Returns when the requests that the service serves were last reported, by our clock, and the
+    /// usual time between two reports in ms.
     pub fn requests_reported(&self) -> Option<(Timestamp, i64)> {
         let series = self.series_named(SeriesKey::Latency)?;
-        let least_ms = if self.served.is_counted() { 0 } else { SAMPLED_MS };
-        series.latest().map(|(at, _)| (self.arrival.measured_at(at), series.every_ms().max(least_ms)))
+        let least_ms = if self.served.is_counted() {
+            0
+        } else {
+            SAMPLED_MS
+        };
+        series.latest().map(|(at, _)| {
+            (
+                self.arrival.measured_at(at),
+                series.every_ms().max(least_ms),
+            )
+        })
     }
 
-    /// Returns the share of failed requests relative to its recent peak. For a service that reports rarely, this is `None` while reports are
-    /// missing, because its latest figure may be outdated.
+    /// Returns the share of failed requests relative to its recent peak. For a service that reports
+    /// rarely, this is `None` while reports are missing, because its latest figure may be outdated.
     fn errors_of_peak(&self, now: Timestamp, settings: &DetectionSettings) -> Option<f64> {
         match self.requests_reported() {
             Some((_, every_ms)) if every_ms > settings.interval_ms * 3 / 2 => {
-                let calls = if self.served.is_counted() { &self.served } else { &self.traced.served };
+                let calls = if self.served.is_counted() {
+                    &self.served
+                } else {
+                    &self.traced.served
+                };
                 calls.errors_relative_to_peak(now, every_ms)
             }
             _ => self.of_peak(SeriesKey::Errors, now, settings),
         }
     }
 
-    /// Returns true if the absence of anomalies in the service's own requests can be trusted. A service that does not report may be down.
+    /// Returns true if the absence of anomalies in the service's own requests can be trusted. A
+    /// service that does not report may be down.
     pub fn is_monitored(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
-        self.series_named(SeriesKey::Latency).is_some_and(|series| series.is_monitored(now, settings))
+        self.series_named(SeriesKey::Latency)
+            .is_some_and(|series| series.is_monitored(now, settings))
     }
 
-    /// Returns the latest value as a share of the peak of the last minute, or of the last six reports if these take longer. A single report
-    /// of a slow sender may be low by chance, so the mean of its last two values is used.
-    fn of_peak(&self, key: SeriesKey<'_>, now: Timestamp, settings: &DetectionSettings) -> Option<f64> {
+    /// Returns the latest value as a share of the peak of the last minute, or of the last six
+    /// reports if these take longer. A single report of a slow sender may be low by chance, so the
+    /// mean of its last two values is used.
+    fn of_peak(
+        &self,
+        key: SeriesKey<'_>,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Option<f64> {
         let series = self.series_named(key)?;
         let within_ms = PEAK_WITHIN_MS.max(PEAK_REPORTS * series.every_ms());
-        let mut recent = series.history().iter().rev().take_while(|(at, _)| now.since_ms(*at) <= within_ms).map(|(_, value)| *value);
+        let mut recent = series
+            .history()
+            .iter()
+            .rev()
+            .take_while(|(at, _)| now.since_ms(*at) <= within_ms)
+            .map(|(_, value)| *value);
         let mut latest = series.latest()?.1;
         let peak = recent.clone().reduce(f64::max).filter(|peak| *peak > 0.0)?;
         if series.is_slow(settings) {
-            latest = recent.nth(1).map_or(latest, |before| f64::midpoint(before, latest));
+            latest = recent
+                .nth(1)
+                .map_or(latest, |before| f64::midpoint(before, latest));
         }
         Some((latest / peak).min(1.0))
     }
 
-    fn pools_full(&self, now: Timestamp, settings: &DetectionSettings) -> Option<(u32, u32, Option<String>)> {
+    fn pools_full(
+        &self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Option<(u32, u32, Option<String>)> {
         let stamped = self.arrival.sender_time(now);
-        let pools = || self.live_pods(settings).filter_map(|p| Some((p, p.pool_share(stamped, settings.stale_ms())?.value)));
-        let full: Vec<&Pod> = pools().filter(|(_, used)| *used > POOL_FULL).map(|(pod, _)| pod).collect();
-        let node = full.first().and_then(|pod| pod.node.clone()).filter(|node| full.iter().all(|pod| pod.node.as_ref() == Some(node)));
+        let pools = || {
+            self.live_pods(settings)
+                .filter_map(|p| Some((p, p.pool_share(stamped, settings.stale_ms())?.value)))
+        };
+        let full: Vec<&Pod> = pools()
+            .filter(|(_, used)| *used > POOL_FULL)
+            .map(|(pod, _)| pod)
+            .collect();
+        let node = full
+            .first()
+            .and_then(|pod| pod.node.clone())
+            .filter(|node| full.iter().all(|pod| pod.node.as_ref() == Some(node)));
         let all = pools().count();
-        (all > 0).then(|| (full.len().try_into().unwrap_or(u32::MAX), all.try_into().unwrap_or(u32::MAX), node))
+        (all > 0).then(|| {
+            (
+                full.len().try_into().unwrap_or(u32::MAX),
+                all.try_into().unwrap_or(u32::MAX),
+                node,
+            )
+        })
     }
 
     pub fn long_window_use(&self) -> Option<UseSummary> {
         let summary = self.long.summary()?;
         let is_read = |latest: &Latest| latest.fresh(self.last_seen, READ_WITHIN_MS).is_some();
-        let is_both_read =
-            |pod: &&Pod| pod.containers.values().any(|c| is_read(&c.cpu)) && pod.containers.values().any(|c| is_read(&c.memory));
+        let is_both_read = |pod: &&Pod| {
+            pod.containers.values().any(|c| is_read(&c.cpu))
+                && pod.containers.values().any(|c| is_read(&c.memory))
+        };
         Some(UseSummary {
             cpu_request_cores: self.newest(|c| c.cpu_request),
             cpu_limit_cores: self.newest(|c| c.cpu_limit),

@@ -9,9 +9,11 @@ use picket_core::signal::{MetricPoint, Resource, Span, SpanKind};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// Call metrics appear with the first call. A service that sends only spans for this long is assumed to have none.
+/// Call metrics appear with the first call. A service that sends only spans for this long is
+/// assumed to have none.
 const WITHOUT_METRICS_MS: i64 = 60_000;
-/// Minimum time for which the previous report of sibling counters can serve as the start of a new counter.
+/// Minimum time for which the previous report of sibling counters can serve as the start of a new
+/// counter.
 const SIBLING_MS: i64 = 30_000;
 
 /// Calls derived from spans.
@@ -25,7 +27,8 @@ pub(super) struct TracedCalls {
 impl TracedCalls {
     /// Returns true once the wait for metrics is over.
     pub(super) fn counts(&self, now: Timestamp) -> bool {
-        self.since.is_some_and(|since| now.since_ms(since) >= WITHOUT_METRICS_MS)
+        self.since
+            .is_some_and(|since| now.since_ms(since) >= WITHOUT_METRICS_MS)
     }
 }
 
@@ -43,7 +46,9 @@ impl ServiceState {
             None if !is_served => return,
             None => self.served.count_by(calls.source, at),
             Some(peer) => {
-                let Some(to_peer) = self.calls_to(peer) else { return };
+                let Some(to_peer) = self.calls_to(peer) else {
+                    return;
+                };
                 to_peer.count_by(calls.source, at)
             }
         };
@@ -66,25 +71,40 @@ impl ServiceState {
             }
             return;
         }
-        let process = resource.attributes.get("service.instance.id").map_or("", String::as_str);
-        let (cadence, last, before) =
-            pod.reported.entry(format!("{}\u{1f}{process}", point.name)).or_insert((Default::default(), at, None));
+        let process = resource
+            .attributes
+            .get("service.instance.id")
+            .map_or("", String::as_str);
+        let (cadence, last, before) = pod
+            .reported
+            .entry(format!("{}\u{1f}{process}", point.name))
+            .or_insert((Default::default(), at, None));
         cadence.report(at);
         if at > *last {
             (*last, *before) = (at, Some(*last));
         }
-        let sibling = before.filter(|before| at.since_ms(*before) <= cadence.timeout_ms(SIBLING_MS));
+        let sibling =
+            before.filter(|before| at.since_ms(*before) <= cadence.timeout_ms(SIBLING_MS));
         let every_ms = cadence.every_ms();
         let counter = pod.counters.entry(key.clone()).or_default();
         counter.served = is_served;
         let (step, growth) = counter.processes.advance(at, &point.value, sibling);
         if let Some(step) = step.as_ref().filter(|_| is_served) {
-            let rate = Rate { at, per_s: step.count / (step.dt_ms as f64 / 1_000.0), every_ms: step.dt_ms };
+            let rate = Rate {
+                at,
+                per_s: step.count / (step.dt_ms as f64 / 1_000.0),
+                every_ms: step.dt_ms,
+            };
             pod.rate.insert(key, rate);
-            self.pending_rate_interval_ms = Some(self.pending_rate_interval_ms.map_or(step.dt_ms, |every_ms| every_ms.min(step.dt_ms)));
+            self.pending_rate_interval_ms = Some(
+                self.pending_rate_interval_ms
+                    .map_or(step.dt_ms, |every_ms| every_ms.min(step.dt_ms)),
+            );
         }
         if is_served {
-            self.requests_every_ms = Some(every_ms).filter(|every_ms| *every_ms > 0).or(self.requests_every_ms);
+            self.requests_every_ms = Some(every_ms)
+                .filter(|every_ms| *every_ms > 0)
+                .or(self.requests_every_ms);
             self.requests.record(growth, at);
         }
         let Some(step) = step else { return };
@@ -109,12 +129,22 @@ impl ServiceState {
         self.sent.get_mut(peer)
     }
 
-    /// Records a span. It may show a request that metrics do not count, as with gRPC and queues. No pause is recorded, because spans are sampled.
+    /// Records a span. It may show a request that metrics do not count, as with gRPC and queues. No
+    /// pause is recorded, because spans are sampled.
     pub fn observe_span(&mut self, span: &Span) {
         if matches!(span.kind, SpanKind::Server | SpanKind::Consumer) {
             self.requests.begin(span.end);
         }
-        let Some(SpanCall { side, peer, failed, ms, .. }) = span_call(span) else { return };
+        let Some(SpanCall {
+            side,
+            peer,
+            failed,
+            ms,
+            ..
+        }) = span_call(span)
+        else {
+            return;
+        };
         self.traced.since.get_or_insert(span.end);
         let calls = match (side, peer.and_then(measure::Peer::callee)) {
             (Side::Served, _) => &mut self.traced.served,
@@ -133,16 +163,29 @@ impl ServiceState {
     /// Returns the sum of the latest request rates of all pods that still report, per second.
     pub(super) fn request_rate(&self, now: Timestamp, settings: &DetectionSettings) -> Option<f64> {
         let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
-        let is_fresh = |rate: &&Rate| stamped.since_ms(rate.at) <= stale_ms.max(rate.every_ms * 5 / 2);
-        self.live_pods(settings).flat_map(|pod| pod.rate.values()).filter(is_fresh).map(|rate| rate.per_s).reduce(|a, b| a + b)
+        let is_fresh =
+            |rate: &&Rate| stamped.since_ms(rate.at) <= stale_ms.max(rate.every_ms * 5 / 2);
+        self.live_pods(settings)
+            .flat_map(|pod| pod.rate.values())
+            .filter(is_fresh)
+            .map(|rate| rate.per_s)
+            .reduce(|a, b| a + b)
     }
 }
 
 /// Identifies a counter within a pod by metric, attributes and process.
 fn key(point: &MetricPoint, resource: &Resource) -> String {
-    let process = resource.attributes.get("service.instance.id").filter(|id| *id != sender(resource));
+    let process = resource
+        .attributes
+        .get("service.instance.id")
+        .filter(|id| *id != sender(resource));
     std::iter::once(point.name.as_str())
-        .chain(point.attributes.iter().flat_map(|(key, value)| [key.as_str(), value.as_str()]))
+        .chain(
+            point
+                .attributes
+                .iter()
+                .flat_map(|(key, value)| [key.as_str(), value.as_str()]),
+        )
         .chain(process.map(String::as_str))
         .collect::<Vec<_>>()
         .join("\u{1f}")

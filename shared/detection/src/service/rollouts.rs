@@ -7,14 +7,22 @@ use picket_core::incident::ChangeKind;
 use picket_core::signal::{LogRecord, Resource};
 use picket_core::time::Timestamp;
 
-/// Time in ms within which all pods of a service report, unless 2.5 of its reporting intervals are longer.
+/// Time in ms within which all pods of a service report, unless 2.5 of its reporting intervals are
+/// longer.
 const REPORT_TIMEOUT_MS: i64 = 60_000;
 /// Start of the Kubernetes event message for a `ReplicaSet` that gets pods.
 const SCALED_UP: &str = "Scaled up replica set ";
 
 impl ServiceState {
-    /// Records the time of a report. A pod with a new version or a new template counts as a rollout.
-    pub fn observe_resource(&mut self, resource: &Resource, at: Timestamp, is_metric: bool, changes: &mut ChangeLog) {
+    /// Records the time of a report. A pod with a new version or a new template counts as a
+    /// rollout.
+    pub fn observe_resource(
+        &mut self,
+        resource: &Resource,
+        at: Timestamp,
+        is_metric: bool,
+        changes: &mut ChangeLog,
+    ) {
         self.last_seen = self.last_seen.max(at);
         self.arrival.record(is_metric, at);
         if is_metric {
@@ -27,7 +35,12 @@ impl ServiceState {
             && !self.pods.contains_key(pod)
             && let Some(before) = self.version.replace(version.clone())
         {
-            changes.push(&self.id, ChangeKind::Deployment, self.arrival.local_time(at), format!("version {before} became {version}"));
+            changes.push(
+                &self.id,
+                ChangeKind::Deployment,
+                self.arrival.local_time(at),
+                format!("version {before} became {version}"),
+            );
         }
         if let Some(template) = template_of(resource) {
             self.observe_template(template, at, changes);
@@ -35,12 +48,20 @@ impl ServiceState {
     }
 
     /// Reads the event that a `ReplicaSet` gets pods, which arrives before those pods report.
-    pub(super) fn observe_scaled_set(&mut self, log: &LogRecord, reason: &str, changes: &mut ChangeLog) {
+    pub(super) fn observe_scaled_set(
+        &mut self,
+        log: &LogRecord,
+        reason: &str,
+        changes: &mut ChangeLog,
+    ) {
         // An event with a revision is read elsewhere and contains more.
         if reason != "ScalingReplicaSet" || attribute(log, "k8s.deployment.revision").is_some() {
             return;
         }
-        let set = log.body.strip_prefix(SCALED_UP).and_then(|rest| rest.split_whitespace().next());
+        let set = log
+            .body
+            .strip_prefix(SCALED_UP)
+            .and_then(|rest| rest.split_whitespace().next());
         if let Some(template) = set.and_then(template_of_set) {
             self.observe_template(template, log.at, changes);
         }
@@ -55,11 +76,16 @@ impl ServiceState {
             return;
         }
         let is_first = self.templates.is_empty();
-        // Of the templates that fell silent, only the newest is kept. If its pods return after an outage, that is not a rollout.
+        // Of the templates that fell silent, only the newest is kept. If its pods return after an
+        // outage, that is not a rollout.
         let newest = self.templates.values().max().copied();
-        self.templates.retain(|_, last_report| Some(*last_report) == newest || at.since_ms(*last_report) <= timeout_ms);
+        self.templates.retain(|_, last_report| {
+            Some(*last_report) == newest || at.since_ms(*last_report) <= timeout_ms
+        });
         let is_back = self.templates.insert(template.to_owned(), at).is_some();
-        let is_known = self.known_since.is_some_and(|since| at.since_ms(since) > timeout_ms);
+        let is_known = self
+            .known_since
+            .is_some_and(|since| at.since_ms(since) > timeout_ms);
         if is_known && !is_first && !is_back {
             changes.push_rollout(&self.id, self.arrival.local_time(at), template);
         }

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 
 /// Maximum length of a rule name, in characters.
 const RULE_MAX: usize = 200;
-/// Falco tags that indicate an intrusion. Discovery is excluded because many normal programs trigger it.
+/// Falco tags that indicate an intrusion. Discovery is excluded because many normal programs
+/// trigger it.
 const INTRUSION: [&str; 10] = [
     "mitre_initial_access",
     "mitre_execution",
@@ -46,7 +47,12 @@ fn level(event: &SecurityEvent) -> Option<Level> {
     }
     let level = Level::from_name(&event.priority)?;
     let is_notice = event.priority.eq_ignore_ascii_case("notice");
-    let is_intrusion = || event.fields.get("tags").is_some_and(|tags| tags.split(',').any(|tag| INTRUSION.contains(&tag.trim())));
+    let is_intrusion = || {
+        event
+            .fields
+            .get("tags")
+            .is_some_and(|tags| tags.split(',').any(|tag| INTRUSION.contains(&tag.trim())))
+    };
     if level == Level::Info && !(is_notice && is_intrusion()) {
         return None;
     }
@@ -70,7 +76,13 @@ impl ServiceState {
             return;
         }
         let at = event.at;
-        let finding = findings.entry(rule).or_insert(Finding { first: at, last: at, count: 0, pod: None, level });
+        let finding = findings.entry(rule).or_insert(Finding {
+            first: at,
+            last: at,
+            count: 0,
+            pod: None,
+            level,
+        });
         finding.count += 1;
         finding.level = finding.level.max(level);
         if at >= finding.last {
@@ -80,12 +92,26 @@ impl ServiceState {
     }
 
     /// Returns the recent findings in local time.
-    pub(super) fn security(&mut self, now: Timestamp, settings: &DetectionSettings) -> Vec<Detection> {
+    pub(super) fn security(
+        &mut self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Vec<Detection> {
         let arrival = &self.arrival;
-        self.findings.0.retain(|_, f| arrival.measured_at(now).since_ms(arrival.local_time(f.last)) <= settings.event_hold_ms);
+        self.findings.0.retain(|_, f| {
+            arrival
+                .measured_at(now)
+                .since_ms(arrival.local_time(f.last))
+                <= settings.event_hold_ms
+        });
         let findings = self.findings.0.iter().map(|(rule, finding)| {
-            let mut one =
-                self.detection(Symptom::SecurityFinding, DetectorKind::Direct, "security event", finding.level.score(), Direction::Up);
+            let mut one = self.detection(
+                Symptom::SecurityFinding,
+                DetectorKind::Direct,
+                "security event",
+                finding.level.score(),
+                Direction::Up,
+            );
             one.anomaly = Anomaly {
                 pod: finding.pod.clone().filter(|pod| !pod.is_empty()),
                 value: finding.count as f64,

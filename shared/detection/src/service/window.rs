@@ -18,7 +18,9 @@ impl<'a> SeriesKey<'a> {
             Self::Errors => "http.server.request error ratio".to_owned(),
             Self::Rate => "http.server.request rate (1/s)".to_owned(),
             Self::Cpu(container) => of_container("container.cpu.usage of limit", container),
-            Self::Memory(container) => of_container("container.memory.working_set of limit", container),
+            Self::Memory(container) => {
+                of_container("container.memory.working_set of limit", container)
+            }
             Self::ErrorLogs => "error log records".to_owned(),
             Self::PeerLatency(peer) => format!("http.client.request.duration p95 to {peer} (ms)"),
             Self::PeerErrors(peer) => format!("http.client.request error ratio to {peer}"),
@@ -29,8 +31,16 @@ impl<'a> SeriesKey<'a> {
         match self {
             Self::Latency => (SeriesKind::LatencyMs, Symptom::LatencyHigh, None),
             Self::Errors => (SeriesKind::ErrorRatio, Symptom::ErrorRateHigh, None),
-            Self::Rate => (SeriesKind::RequestRate, Symptom::TrafficHigh, Some(Symptom::TrafficLow)),
-            Self::Cpu(_) => (SeriesKind::CpuFraction, Symptom::CpuHigh, Some(Symptom::CpuLow)),
+            Self::Rate => (
+                SeriesKind::RequestRate,
+                Symptom::TrafficHigh,
+                Some(Symptom::TrafficLow),
+            ),
+            Self::Cpu(_) => (
+                SeriesKind::CpuFraction,
+                Symptom::CpuHigh,
+                Some(Symptom::CpuLow),
+            ),
             Self::Memory(_) => (SeriesKind::MemoryFraction, Symptom::MemoryHigh, None),
             Self::ErrorLogs => (SeriesKind::ErrorLogs, Symptom::ErrorLogsHigh, None),
             Self::PeerLatency(_) => (SeriesKind::LatencyMs, Symptom::DependencyLatencyHigh, None),
@@ -47,18 +57,31 @@ impl<'a> SeriesKey<'a> {
 }
 
 fn of_container(series: &str, container: &str) -> String {
-    if container.is_empty() { series.to_owned() } else { format!("{series}, {container}") }
+    if container.is_empty() {
+        series.to_owned()
+    } else {
+        format!("{series}, {container}")
+    }
 }
 
-/// By container name: the highest share across pods, the mean share, and the timing of the readings.
+/// By container name: the highest share across pods, the mean share, and the timing of the
+/// readings.
 type Shares = BTreeMap<String, (f64, f64, Share)>;
 
 impl ServiceState {
-    /// Closes the window at `now` and returns the active anomalies. Reports are assigned to windows by arrival time, but anomalies carry the time of measurement.
-    pub fn close(&mut self, now: Timestamp, settings: &DetectionSettings, records: &mut NoveltyRecords) -> Vec<Detection> {
+    /// Closes the window at `now` and returns the active anomalies. Reports are assigned to windows
+    /// by arrival time, but anomalies carry the time of measurement.
+    pub fn close(
+        &mut self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+        records: &mut NoveltyRecords,
+    ) -> Vec<Detection> {
         let stamped = self.arrival.sender_time(now);
-        let alive = stamped.since_ms(self.last_seen) <= self.cadence.timeout_ms(settings.stale_ms());
-        self.pods.retain(|_, pod| stamped.since_ms(pod.last_seen) < POD_EXPIRY_MS);
+        let alive =
+            stamped.since_ms(self.last_seen) <= self.cadence.timeout_ms(settings.stale_ms());
+        self.pods
+            .retain(|_, pod| stamped.since_ms(pod.last_seen) < POD_EXPIRY_MS);
         self.main = self.main_container();
         let mut features: Features = [0.0; 7];
         self.close_calls(now, settings, &mut features);
@@ -77,9 +100,11 @@ impl ServiceState {
         found.extend(self.unusual_gauges(now, settings, records));
         let mut events = self.events(now);
         events.extend(self.security(now, settings));
-        let quiet = found.is_empty() && events.is_empty() && !self.series.values().any(Series::is_suspect);
+        let quiet =
+            found.is_empty() && events.is_empty() && !self.series.values().any(Series::is_suspect);
         if has_features && let Some(unusual) = self.joint.observe(now, features, quiet, settings) {
-            // This score is not in standard deviations. Scale it to stay below the baselines' threshold.
+            // This score is not in standard deviations. Scale it to stay below the baselines'
+            // threshold.
             let score = 3.0 * f64::from(unusual.score);
             found.push(self.detection(
                 Symptom::JointlyUnusual,
@@ -96,66 +121,151 @@ impl ServiceState {
         }
         for one in &mut found {
             one.anomaly.onset = self.measurement_time(one.anomaly.symptom, one.anomaly.onset);
-            one.anomaly.last_seen = self.measurement_time(one.anomaly.symptom, one.anomaly.last_seen);
+            one.anomaly.last_seen =
+                self.measurement_time(one.anomaly.symptom, one.anomaly.last_seen);
         }
         found.extend(events);
         strongest(found)
     }
 
-    fn close_calls(&mut self, now: Timestamp, settings: &DetectionSettings, features: &mut Features) {
+    fn close_calls(
+        &mut self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+        features: &mut Features,
+    ) {
         // Use spans only if no metric counts the same calls.
         let by_spans = self.traced.counts(now);
-        let traced = self.traced.served.close(now).filter(|_| by_spans && !self.served.is_counted());
+        let traced = self
+            .traced
+            .served
+            .close(now)
+            .filter(|_| by_spans && !self.served.is_counted());
         if let Some(sample) = self.served.close(now).or(traced) {
-            self.feed_calls(now, &sample, SeriesKey::Latency, SeriesKey::Errors, settings);
+            self.feed_calls(
+                now,
+                &sample,
+                SeriesKey::Latency,
+                SeriesKey::Errors,
+                settings,
+            );
             features[1] = sample.p95_ms.unwrap_or(0.0).max(0.01).ln() as f32;
             features[2] = sample.error_ratio.unwrap_or(0.0) as f32;
         }
         self.close_rate(now, settings, features);
-        let peers: BTreeSet<String> = self.sent.keys().chain(self.traced.sent.keys()).cloned().collect();
+        let peers: BTreeSet<String> = self
+            .sent
+            .keys()
+            .chain(self.traced.sent.keys())
+            .cloned()
+            .collect();
         for peer in &peers {
-            let traced = self.traced.sent.get_mut(peer).and_then(|calls| calls.close(now));
-            let traced = traced.filter(|_| by_spans && !self.sent.get(peer).is_some_and(Calls::is_counted));
-            let Some(sample) = self.sent.get_mut(peer).and_then(|calls| calls.close(now)).or(traced) else { continue };
-            self.feed_calls(now, &sample, SeriesKey::PeerLatency(peer), SeriesKey::PeerErrors(peer), settings);
+            let traced = self
+                .traced
+                .sent
+                .get_mut(peer)
+                .and_then(|calls| calls.close(now));
+            let traced =
+                traced.filter(|_| by_spans && !self.sent.get(peer).is_some_and(Calls::is_counted));
+            let Some(sample) = self
+                .sent
+                .get_mut(peer)
+                .and_then(|calls| calls.close(now))
+                .or(traced)
+            else {
+                continue;
+            };
+            self.feed_calls(
+                now,
+                &sample,
+                SeriesKey::PeerLatency(peer),
+                SeriesKey::PeerErrors(peer),
+                settings,
+            );
             features[6] = features[6].max(sample.p95_ms.unwrap_or(0.0).max(1.0).ln() as f32);
         }
     }
 
-    fn close_rate(&mut self, now: Timestamp, settings: &DetectionSettings, features: &mut Features) {
-        let Some(every_ms) = self.pending_rate_interval_ms else { return };
+    fn close_rate(
+        &mut self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+        features: &mut Features,
+    ) {
+        let Some(every_ms) = self.pending_rate_interval_ms else {
+            return;
+        };
         let series = self.series.get(&SeriesKey::Rate.name());
-        if !is_due(series.and_then(Series::latest).map(|(at, _)| at), now, every_ms) {
+        if !is_due(
+            series.and_then(Series::latest).map(|(at, _)| at),
+            now,
+            every_ms,
+        ) {
             return;
         }
-        let Some(rate) = self.request_rate(now, settings) else { return };
+        let Some(rate) = self.request_rate(now, settings) else {
+            return;
+        };
         self.pending_rate_interval_ms = None;
         let interval_s = every_ms.max(settings.interval_ms) as f64 / 1_000.0;
         let usual = series.map_or(0.0, Series::usual);
-        // Base the sampling noise on at least the usual count, so that a drop in traffic does not hide itself.
-        self.feed(now, SeriesKey::Rate, rate, (rate * interval_s).max(usual * interval_s), settings);
+        // Base the sampling noise on at least the usual count, so that a drop in traffic does not
+        // hide itself.
+        self.feed(
+            now,
+            SeriesKey::Rate,
+            rate,
+            (rate * interval_s).max(usual * interval_s),
+            settings,
+        );
         features[0] = (rate + 0.1).ln() as f32;
     }
 
-    fn close_containers(&mut self, now: Timestamp, settings: &DetectionSettings, features: &mut Features) {
+    fn close_containers(
+        &mut self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+        features: &mut Features,
+    ) {
         let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
         let cpu = self.shares(settings, |c| c.cpu_share(stamped, stale_ms));
         let memory = self.shares(settings, |c| c.memory_share(stamped, stale_ms));
-        let is_one = memory.keys().chain(cpu.keys()).collect::<BTreeSet<_>>().len() <= 1;
-        let label = |name: &'_ str| if is_one { String::new() } else { name.to_owned() };
+        let is_one = memory
+            .keys()
+            .chain(cpu.keys())
+            .collect::<BTreeSet<_>>()
+            .len()
+            <= 1;
+        let label = |name: &'_ str| {
+            if is_one {
+                String::new()
+            } else {
+                name.to_owned()
+            }
+        };
         for (name, (_, mean, share)) in &cpu {
             if self.feed_share(now, SeriesKey::Cpu(&label(name)), *mean, *share, settings) {
                 features[3] = features[3].max(*mean as f32);
             }
         }
         for (name, (highest, _, share)) in &memory {
-            if self.feed_share(now, SeriesKey::Memory(&label(name)), *highest, *share, settings) {
+            if self.feed_share(
+                now,
+                SeriesKey::Memory(&label(name)),
+                *highest,
+                *share,
+                settings,
+            ) {
                 features[4] = features[4].max(*highest as f32);
             }
         }
     }
 
-    fn shares(&self, settings: &DetectionSettings, of: impl Fn(&super::container::Container) -> Option<Share>) -> Shares {
+    fn shares(
+        &self,
+        settings: &DetectionSettings,
+        of: impl Fn(&super::container::Container) -> Option<Share>,
+    ) -> Shares {
         let mut all: BTreeMap<String, Vec<Share>> = BTreeMap::new();
         for pod in self.live_pods(settings) {
             for (name, share) in pod.shares(&of) {
@@ -170,11 +280,23 @@ impl ServiceState {
         summed.collect()
     }
 
-    /// Adds one point per report to a CPU or memory series. Returns false if there is no new report.
-    fn feed_share(&mut self, now: Timestamp, key: SeriesKey<'_>, value: f64, share: Share, settings: &DetectionSettings) -> bool {
+    /// Adds one point per report to a CPU or memory series. Returns false if there is no new
+    /// report.
+    fn feed_share(
+        &mut self,
+        now: Timestamp,
+        key: SeriesKey<'_>,
+        value: f64,
+        share: Share,
+        settings: &DetectionSettings,
+    ) -> bool {
         let name = key.name();
         let is_new = self.read.get(&name).is_none_or(|read| share.read > *read);
-        let last = self.series.get(&name).and_then(Series::latest).map(|(at, _)| at);
+        let last = self
+            .series
+            .get(&name)
+            .and_then(Series::latest)
+            .map(|(at, _)| at);
         if !is_new || !is_due(last, now, share.every_ms) {
             return false;
         }
@@ -185,12 +307,24 @@ impl ServiceState {
         true
     }
 
-    /// Converts an arrival time to the time of measurement. Logs are counted on arrival and need no correction.
+    /// Converts an arrival time to the time of measurement. Logs are counted on arrival and need no
+    /// correction.
     const fn measurement_time(&self, symptom: Symptom, came: Timestamp) -> Timestamp {
-        if matches!(symptom, Symptom::ErrorLogsHigh) { came } else { self.arrival.measured_at(came) }
+        if matches!(symptom, Symptom::ErrorLogsHigh) {
+            came
+        } else {
+            self.arrival.measured_at(came)
+        }
     }
 
-    fn feed_calls(&mut self, at: Timestamp, sample: &Sample, latency: SeriesKey<'_>, errors: SeriesKey<'_>, settings: &DetectionSettings) {
+    fn feed_calls(
+        &mut self,
+        at: Timestamp,
+        sample: &Sample,
+        latency: SeriesKey<'_>,
+        errors: SeriesKey<'_>,
+        settings: &DetectionSettings,
+    ) {
         if let Some(p95_ms) = sample.p95_ms {
             self.feed(at, latency, p95_ms, sample.count, settings);
         }
@@ -199,7 +333,14 @@ impl ServiceState {
         }
     }
 
-    fn feed(&mut self, at: Timestamp, key: SeriesKey<'_>, value: f64, samples: f64, settings: &DetectionSettings) {
+    fn feed(
+        &mut self,
+        at: Timestamp,
+        key: SeriesKey<'_>,
+        value: f64,
+        samples: f64,
+        settings: &DetectionSettings,
+    ) {
         let name = key.name();
         if !self.series.contains_key(&name) {
             if self.series.len() >= settings.series_max {
@@ -207,7 +348,10 @@ impl ServiceState {
                 return;
             }
             let (kind, up, down) = key.meaning();
-            self.series.insert(name.clone(), Series::new(name.clone(), kind, up, down, key.peer(), settings));
+            self.series.insert(
+                name.clone(),
+                Series::new(name.clone(), kind, up, down, key.peer(), settings),
+            );
         }
         if let Some(series) = self.series.get_mut(&name) {
             series.observe(at, value, samples, settings);
@@ -220,20 +364,42 @@ impl ServiceState {
 
     fn confirmed(&self, now: Timestamp, settings: &DetectionSettings) -> Vec<Detection> {
         let recent = |series: &&Series| series.is_recent(now, settings);
-        let breaching = self.series.values().filter(recent).filter_map(|s| s.confirmed().map(|c| (s, c)));
+        let breaching = self
+            .series
+            .values()
+            .filter(recent)
+            .filter_map(|s| s.confirmed().map(|c| (s, c)));
         breaching
             .map(|(series, c)| {
-                let mut found = self.detection(c.symptom, DetectorKind::Baseline, &series.name, c.score, c.direction);
+                let mut found = self.detection(
+                    c.symptom,
+                    DetectorKind::Baseline,
+                    &series.name,
+                    c.score,
+                    c.direction,
+                );
                 found.peer_name.clone_from(&series.peer);
                 let a = &mut found.anomaly;
-                let last_seen = if series.still_holds(now, settings) { now } else { c.last_seen };
-                (a.value, a.expected, a.onset, a.last_seen) = (c.value, c.expected, c.onset, last_seen);
+                let last_seen = if series.still_holds(now, settings) {
+                    now
+                } else {
+                    c.last_seen
+                };
+                (a.value, a.expected, a.onset, a.last_seen) =
+                    (c.value, c.expected, c.onset, last_seen);
                 found
             })
             .collect()
     }
 
-    pub(super) fn detection(&self, symptom: Symptom, detector: DetectorKind, series: &str, score: f64, direction: Direction) -> Detection {
+    pub(super) fn detection(
+        &self,
+        symptom: Symptom,
+        detector: DetectorKind,
+        series: &str,
+        score: f64,
+        direction: Direction,
+    ) -> Detection {
         let anomaly = Anomaly {
             service: self.id.clone(),
             pod: None,
@@ -249,23 +415,30 @@ impl ServiceState {
             peer: None,
             object: None,
         };
-        Detection { anomaly, peer_name: None }
+        Detection {
+            anomaly,
+            peer_name: None,
+        }
     }
 }
 
-/// Merges anomalies with the same symptom, peer and object, keeping the strongest detector and the earliest onset.
+/// Merges anomalies with the same symptom, peer and object, keeping the strongest detector and the
+/// earliest onset.
 fn strongest(found: Vec<Detection>) -> Vec<Detection> {
     let mut kept: Vec<Detection> = Vec::with_capacity(found.len());
     for next in found {
         let same = kept.iter_mut().find(|k| {
-            k.anomaly.symptom == next.anomaly.symptom && k.peer_name == next.peer_name && k.anomaly.object == next.anomaly.object
+            k.anomaly.symptom == next.anomaly.symptom
+                && k.peer_name == next.peer_name
+                && k.anomaly.object == next.anomaly.object
         });
         match same {
             None => kept.push(next),
             Some(known) => {
                 let onset = known.anomaly.onset.min(next.anomaly.onset);
                 let last_seen = known.anomaly.last_seen.max(next.anomaly.last_seen);
-                // A forecast outranks a direct observation, which outranks a deviation from the baseline.
+                // A forecast outranks a direct observation, which outranks a deviation from the
+                // baseline.
                 if next.anomaly.detector > known.anomaly.detector {
                     *known = next;
                 }

@@ -1,6 +1,8 @@
 //! Removes daily and weekly patterns from a series.
 //!
-//! Two profiles, of 24 hours and of 7 days, hold the mean deviations from the series' mean. A slot is updated only after it ends, so a profile is always evaluated on unseen data. It is weighted by how much it improves the prediction.
+//! Two profiles, of 24 hours and of 7 days, hold the mean deviations from the series' mean. A slot
+//! is updated only after it ends, so a profile is always evaluated on unseen data. It is weighted
+//! by how much it improves the prediction.
 
 use super::scale::Scale;
 use picket_core::time::Timestamp;
@@ -29,13 +31,25 @@ struct Profile<const N: usize> {
 
 impl<const N: usize> Profile<N> {
     const fn new(length_ms: i64, least: f64) -> Self {
-        Self { slots: [0.0; N], seen: [0; N], length_ms, least, open: None, sum: 0.0, count: 0 }
+        Self {
+            slots: [0.0; N],
+            seen: [0; N],
+            length_ms,
+            least,
+            open: None,
+            sum: 0.0,
+            count: 0,
+        }
     }
 
     /// Closes the slot that was open, when `at` lies in another one.
     fn turn(&mut self, at: Timestamp) {
         let now = at.0.div_euclid(self.length_ms);
-        if let Some(open) = self.open.replace(now).filter(|open| *open != now && self.count > 0) {
+        if let Some(open) = self
+            .open
+            .replace(now)
+            .filter(|open| *open != now && self.count > 0)
+        {
             let slot = open.rem_euclid(N as i64) as usize;
             self.seen[slot] = self.seen[slot].saturating_add(1);
             let weight = (1.0 / f64::from(self.seen[slot])).max(self.least);
@@ -57,8 +71,14 @@ impl<const N: usize> Profile<N> {
     /// Interpolates between the midpoints of the two slots around `at`.
     fn line(&self, at: Timestamp) -> f64 {
         let early = at.0.saturating_sub(self.length_ms / 2);
-        let (slot, into) = (early.div_euclid(self.length_ms), early.rem_euclid(self.length_ms) as f64 / self.length_ms as f64);
-        let (from, to) = (slot.rem_euclid(N as i64) as usize, (slot + 1).rem_euclid(N as i64) as usize);
+        let (slot, into) = (
+            early.div_euclid(self.length_ms),
+            early.rem_euclid(self.length_ms) as f64 / self.length_ms as f64,
+        );
+        let (from, to) = (
+            slot.rem_euclid(N as i64) as usize,
+            (slot + 1).rem_euclid(N as i64) as usize,
+        );
         self.slots[from] + into * (self.slots[to] - self.slots[from])
     }
 }
@@ -69,7 +89,8 @@ pub(crate) struct Calendar {
     scale: Scale,
     hours: Profile<24>,
     days: Profile<7>,
-    /// Mean absolute error when predicting with the mean alone, with hours, and with hours and days.
+    /// Mean absolute error when predicting with the mean alone, with hours, and with hours and
+    /// days.
     left: [f64; 3],
 }
 
@@ -79,10 +100,16 @@ fn profile_weight(without: f64, with: f64) -> f64 {
 
 impl Calendar {
     pub fn new(scale: Scale) -> Self {
-        Self { scale, hours: Profile::new(HOUR_MS, HOUR_WEIGHT), days: Profile::new(DAY_MS, DAY_WEIGHT), left: [0.0; 3] }
+        Self {
+            scale,
+            hours: Profile::new(HOUR_MS, HOUR_WEIGHT),
+            days: Profile::new(DAY_MS, DAY_WEIGHT),
+            left: [0.0; 3],
+        }
     }
 
-    /// Records a value and returns its deviation from the expected value at this time, in the series' unit.
+    /// Records a value and returns its deviation from the expected value at this time, in the
+    /// series' unit.
     pub fn residual(&mut self, at: Timestamp, value: f64) -> f64 {
         self.hours.turn(at);
         self.days.turn(at);
@@ -92,8 +119,16 @@ impl Calendar {
         let residual = value - self.scale.mean() - hours * hour - days * day;
 
         let (clipped, weight) = (self.scale.residual(value), self.scale.weight());
-        let base = if self.left[1] < self.left[0] { clipped - hour } else { clipped };
-        for (left, deviation) in self.left.iter_mut().zip([clipped, clipped - hour, base - day]) {
+        let base = if self.left[1] < self.left[0] {
+            clipped - hour
+        } else {
+            clipped
+        };
+        for (left, deviation) in self
+            .left
+            .iter_mut()
+            .zip([clipped, clipped - hour, base - day])
+        {
             *left += weight * (deviation.abs() - *left);
         }
         self.hours.note(clipped - days * day);
@@ -109,7 +144,10 @@ mod tests {
 
     fn residuals(days: i64, value: impl Fn(i64) -> f64) -> Vec<f64> {
         let mut calendar = Calendar::new(Scale::new(8.0, 20_000.0));
-        (0..days * 96).map(|i| i * 900_000).map(|ms| calendar.residual(Timestamp(ms), value(ms))).collect()
+        (0..days * 96)
+            .map(|i| i * 900_000)
+            .map(|ms| calendar.residual(Timestamp(ms), value(ms)))
+            .collect()
     }
 
     fn mean_size(values: &[f64]) -> f64 {
@@ -121,15 +159,29 @@ mod tests {
         let swing = |ms: i64| (ms as f64 / DAY_MS as f64 * std::f64::consts::TAU).sin() * 10.0;
         let left = residuals(10, swing);
         assert!(mean_size(&left[..96]) > 4.0);
-        assert!(mean_size(&left[5 * 96..]) < 1.0, "{}", mean_size(&left[5 * 96..]));
+        assert!(
+            mean_size(&left[5 * 96..]) < 1.0,
+            "{}",
+            mean_size(&left[5 * 96..])
+        );
     }
 
     #[test]
     fn quiet_week_ends_are_learned() {
-        let week = |ms: i64| if ms.div_euclid(DAY_MS).rem_euclid(7) >= 5 { 0.0 } else { 10.0 };
+        let week = |ms: i64| {
+            if ms.div_euclid(DAY_MS).rem_euclid(7) >= 5 {
+                0.0
+            } else {
+                10.0
+            }
+        };
         let left = residuals(8 * 7, week);
         assert!(mean_size(&left[..7 * 96]) > 2.0);
-        assert!(mean_size(&left[6 * 7 * 96..]) < 1.0, "{}", mean_size(&left[6 * 7 * 96..]));
+        assert!(
+            mean_size(&left[6 * 7 * 96..]) < 1.0,
+            "{}",
+            mean_size(&left[6 * 7 * 96..])
+        );
     }
 
     #[test]
@@ -142,6 +194,11 @@ mod tests {
             plain.learn(noise(i * 900_000));
         }
         let seasonal = residuals(20, noise);
-        assert!(mean_size(&seasonal) < 1.1 * mean_size(&left), "{} against {}", mean_size(&seasonal), mean_size(&left));
+        assert!(
+            mean_size(&seasonal) < 1.1 * mean_size(&left),
+            "{} against {}",
+            mean_size(&seasonal),
+            mean_size(&left)
+        );
     }
 }

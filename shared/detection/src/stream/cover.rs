@@ -1,6 +1,10 @@
 //! Summarises the past points of a series as a bounded set of balls.
 //!
-//! A point outside every ball becomes the centre of a new one. If there are too many, the radius grows and nearby centres are merged. Every past point stays within a small multiple of the radius of some centre (Charikar, Chekuri, Feder and Motwani 1997). Up to that multiple, the distance to the nearest centre minus the radius is a lower bound on the distance to all past points. Points never expire.
+//! A point outside every ball becomes the centre of a new one. If there are too many, the radius
+//! grows and nearby centres are merged. Every past point stays within a small multiple of the
+//! radius of some centre (Charikar, Chekuri, Feder and Motwani 1997). Up to that multiple, the
+//! distance to the nearest centre minus the radius is a lower bound on the distance to all past
+//! points. Points never expire.
 
 use super::scale::Scale;
 
@@ -22,17 +26,32 @@ pub(crate) struct Cover<const D: usize> {
 
 impl<const D: usize> Cover<D> {
     pub fn new(axis: &Scale, centres_max: usize, radius: f64) -> Self {
-        let radius = if radius > 0.0 { radius } else { f64::MIN_POSITIVE };
-        Self { axes: std::array::from_fn(|_| axis.clone()), centres: Vec::new(), centres_max: centres_max.max(2), radius }
+        let radius = if radius > 0.0 {
+            radius
+        } else {
+            f64::MIN_POSITIVE
+        };
+        Self {
+            axes: std::array::from_fn(|_| axis.clone()),
+            centres: Vec::new(),
+            centres_max: centres_max.max(2),
+            radius,
+        }
     }
 
-    /// Adds a point and returns its distance from the cover, in deviations. Returns 0 for the first point and for points inside the cover.
+    /// Adds a point and returns its distance from the cover, in deviations. Returns 0 for the first
+    /// point and for points inside the cover.
     pub fn visit(&mut self, place: [f64; D]) -> f64 {
         for (axis, value) in self.axes.iter_mut().zip(place) {
             axis.learn(value);
         }
         let unit = self.units(&place);
-        let Some(nearest) = self.centres.iter().map(|centre| squared(centre, &place, &unit)).min_by(f64::total_cmp) else {
+        let Some(nearest) = self
+            .centres
+            .iter()
+            .map(|centre| squared(centre, &place, &unit))
+            .min_by(f64::total_cmp)
+        else {
             self.centres.push(place);
             return 0.0;
         };
@@ -50,7 +69,8 @@ impl<const D: usize> Cover<D> {
     /// Returns the reciprocal of each axis' deviation, or of the resolution if that is larger.
     fn units(&self, place: &[f64; D]) -> [f64; D] {
         std::array::from_fn(|d| {
-            let resolution = RESOLUTION * place[d].abs().max(self.axes[d].mean().abs()) + f64::MIN_POSITIVE;
+            let resolution =
+                RESOLUTION * place[d].abs().max(self.axes[d].mean().abs()) + f64::MIN_POSITIVE;
             1.0 / self.axes[d].deviation().max(resolution)
         })
     }
@@ -61,7 +81,10 @@ impl<const D: usize> Cover<D> {
             let apart = self.radius * self.radius;
             let mut kept: Vec<[f64; D]> = Vec::with_capacity(self.centres.len());
             for centre in &self.centres {
-                if kept.iter().all(|other| squared(other, centre, unit) > apart) {
+                if kept
+                    .iter()
+                    .all(|other| squared(other, centre, unit) > apart)
+                {
                     kept.push(*centre);
                 }
             }
@@ -106,7 +129,10 @@ mod tests {
         assert!(cover.visit([3.0]) == 0.0);
         assert!(cover.visit([40.0]) > 10.0);
         assert!(cover.visit([40.0]) == 0.0);
-        assert!(cover.visit([20.0]) > 5.0, "a gap between visited places is new as well");
+        assert!(
+            cover.visit([20.0]) > 5.0,
+            "a gap between visited places is new as well"
+        );
     }
 
     #[test]
@@ -119,7 +145,11 @@ mod tests {
         assert!(cover.radius() > 0.1);
         for i in 0..5_000_u32 {
             let again = cover.visit([f64::from(i.wrapping_mul(2_654_435_761) >> 8)]);
-            assert!(again < 5.0 * cover.radius(), "{again} at radius {}", cover.radius());
+            assert!(
+                again < 5.0 * cover.radius(),
+                "{again} at radius {}",
+                cover.radius()
+            );
         }
     }
 

@@ -8,7 +8,8 @@ use super::scale::Scale;
 use super::sliding::SlidingMax;
 use picket_core::time::Timestamp;
 
-/// Values are clamped to this many mean absolute deviations, so that the levels can recover from an outlier.
+/// Values are clamped to this many mean absolute deviations, so that the levels can recover from an
+/// outlier.
 const DEVIATIONS_MAX: f64 = 1e4;
 /// Clamp that prevents overflow while a series has no deviation yet.
 const VALUE_MAX: f64 = 1e150;
@@ -18,7 +19,8 @@ const VALUE_MAX: f64 = 1e150;
 pub struct StreamScore {
     /// Distance from all earlier behaviour, in mean absolute deviations, before suppression.
     pub novelty: f64,
-    /// 0 unless this is an alert. Alerts score 1/2, 2/3, 4/5, 8/9, … for a novelty of 1, 2, 4, 8, … times the threshold. Finer steps would not predict faults better.
+    /// 0 unless this is an alert. Alerts score 1/2, 2/3, 4/5, 8/9, … for a novelty of 1, 2, 4, 8, …
+    /// times the threshold. Finer steps would not predict faults better.
     pub score: f64,
 }
 
@@ -38,7 +40,10 @@ struct Level {
 
 impl Level {
     fn new(constant: f64) -> Self {
-        Self { weight: 1.0 / constant.max(1.0), mean: 0.0 }
+        Self {
+            weight: 1.0 / constant.max(1.0),
+            mean: 0.0,
+        }
     }
 
     fn learn(&mut self, value: f64) -> f64 {
@@ -89,7 +94,11 @@ impl Members {
                 lowest: SlidingMax::new(profile.envelope.min(WINDOW_MAX)),
                 weight: profile.envelope_weight,
                 // A lower weight needs less resolution.
-                visited: Cover::new(&scale, profile.centres, profile.radius / profile.envelope_weight),
+                visited: Cover::new(
+                    &scale,
+                    profile.centres,
+                    profile.radius / profile.envelope_weight,
+                ),
             })
         });
         let seasonal = profile.calendar.then(|| {
@@ -99,14 +108,27 @@ impl Members {
                 visited: Cover::new(&scale, profile.centres, profile.radius),
             })
         });
-        let levels = Levels { fast, slow, visited: Cover::new(&scale, profile.centres, profile.radius) };
-        Self { scale, levels, envelope, seasonal }
+        let levels = Levels {
+            fast,
+            slow,
+            visited: Cover::new(&scale, profile.centres, profile.radius),
+        };
+        Self {
+            scale,
+            levels,
+            envelope,
+            seasonal,
+        }
     }
 
     fn novelty(&mut self, at: Timestamp, value: f64) -> f64 {
         self.scale.learn(value);
         let (mean, reach) = (self.scale.mean(), DEVIATIONS_MAX * self.scale.deviation());
-        let value = if reach > 0.0 { value.clamp(mean - reach, mean + reach) } else { value };
+        let value = if reach > 0.0 {
+            value.clamp(mean - reach, mean + reach)
+        } else {
+            value
+        };
         let place = [self.levels.fast.learn(value), self.levels.slow.learn(value)];
         let mut novelty = self.levels.visited.visit(place);
         if let Some(envelope) = &mut self.envelope {
@@ -127,7 +149,8 @@ fn graded(times: f64) -> f64 {
     step / (1.0 + step)
 }
 
-/// Scores the observations of one series, in the order in which they come. Bounded memory; no clock, no randomness.
+/// Scores the observations of one series, in the order in which they come. Bounded memory; no
+/// clock, no randomness.
 #[derive(Clone, Debug)]
 pub struct StreamDetector {
     members: Members,
@@ -141,16 +164,25 @@ pub struct StreamDetector {
 impl StreamDetector {
     #[must_use]
     pub fn new(profile: &StreamProfile) -> Self {
-        Self { members: Members::new(profile), gate: AlertGate::new(profile), warm_up: profile.warm_up, seen: 0, origin: None }
+        Self {
+            members: Members::new(profile),
+            gate: AlertGate::new(profile),
+            warm_up: profile.warm_up,
+            seen: 0,
+            origin: None,
+        }
     }
 
-    /// Scores an observation. `at` is used only for the hour and the weekday. A non-finite value is ignored and scores 0.
+    /// Scores an observation. `at` is used only for the hour and the weekday. A non-finite value is
+    /// ignored and scores 0.
     pub fn observe(&mut self, at: Timestamp, value: f64) -> StreamScore {
         if !value.is_finite() {
             return StreamScore::default();
         }
         let origin = *self.origin.get_or_insert(value);
-        let novelty = self.members.novelty(at, (value - origin).clamp(-VALUE_MAX, VALUE_MAX));
+        let novelty = self
+            .members
+            .novelty(at, (value - origin).clamp(-VALUE_MAX, VALUE_MAX));
         self.seen += 1;
         if self.seen <= self.warm_up {
             return StreamScore::default();
@@ -168,10 +200,22 @@ impl StreamDetector {
     /// Memory that it holds at present, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let Members { levels, envelope, seasonal, .. } = &self.members;
-        let envelope =
-            envelope.as_deref().map_or(0, |e| size_of_val(e) + e.visited.heap_bytes() + e.highest.heap_bytes() + e.lowest.heap_bytes());
-        let seasonal = seasonal.as_deref().map_or(0, |s| size_of_val(s) + s.visited.heap_bytes());
-        size_of_val(self) + levels.visited.heap_bytes() + envelope + seasonal + self.gate.heap_bytes()
+        let Members {
+            levels,
+            envelope,
+            seasonal,
+            ..
+        } = &self.members;
+        let envelope = envelope.as_deref().map_or(0, |e| {
+            size_of_val(e) + e.visited.heap_bytes() + e.highest.heap_bytes() + e.lowest.heap_bytes()
+        });
+        let seasonal = seasonal
+            .as_deref()
+            .map_or(0, |s| size_of_val(s) + s.visited.heap_bytes());
+        size_of_val(self)
+            + levels.visited.heap_bytes()
+            + envelope
+            + seasonal
+            + self.gate.heap_bytes()
     }
 }

@@ -1,9 +1,11 @@
-//! Decides which novelties become alerts. Suppression affects accuracy more than the measure of novelty does.
+//! Decides which novelties become alerts. Suppression affects accuracy more than the measure of
+//! novelty does.
 
 use super::profile::{StreamProfile, WINDOW_MAX};
 use super::sliding::SlidingMax;
 
-/// Raises an alert if a novelty exceeds the threshold and the recent maximum, unless an alert was just raised.
+/// Raises an alert if a novelty exceeds the threshold and the recent maximum, unless an alert was
+/// just raised.
 #[derive(Clone, Debug)]
 pub(crate) struct AlertGate {
     bar: f64,
@@ -77,7 +79,10 @@ mod tests {
     fn alerts_once_per_episode() {
         let mut gate = gate();
         assert_eq!(gate.step(2.0), Some(2.0));
-        assert!((0..9).all(|i| gate.step(3.0 + f64::from(i)).is_none()), "refractory");
+        assert!(
+            (0..9).all(|i| gate.step(3.0 + f64::from(i)).is_none()),
+            "refractory"
+        );
         assert!(gate.step(10.0).is_none(), "not above the recent maximum");
         assert!(gate.step(50.0).is_some());
     }

@@ -1,6 +1,9 @@
-//! Streaming detection on a single series. Each observation gets a score in 0..1 that depends only on earlier ones.
+//! Streaming detection on a single series. Each observation gets a score in 0..1 that depends only
+//! on earlier ones.
 //!
-//! Each member of the ensemble maps the series into a low-dimensional space and keeps a cover of the past points. The novelty of a point is its distance from that cover, in mean absolute deviations. Every point joins the cover, so a new level raises one alert and is then accepted.
+//! Each member of the ensemble maps the series into a low-dimensional space and keeps a cover of
+//! the past points. The novelty of a point is its distance from that cover, in mean absolute
+//! deviations. Every point joins the cover, so a new level raises one alert and is then accepted.
 //!
 //! | member | space | finds |
 //! |---|---|---|
@@ -8,11 +11,13 @@
 //! | envelope | largest and smallest of the last observations | spikes, dips, loss of swing |
 //! | calendar | smoothed residual of hour-of-day and day-of-week profiles | usual values at an unusual time |
 //!
-//! The largest novelty counts, and becomes an alert only when it passes the gate: above a threshold that rises with every recent alert,
-//! above the series' own recent maximum, and not within the refractory period of the alert before.
+//! The largest novelty counts, and becomes an alert only when it passes the gate: above a threshold
+//! that rises with every recent alert, above the series' own recent maximum, and not within the
+//! refractory period of the alert before.
 //!
-//! Scores do not change when the values are scaled or shifted, nor (up to the hour of the day) when the times are. The number of
-//! centres of a cover bounds its memory and is its regulariser: a noisy series fills the space and makes the cover coarser.
+//! Scores do not change when the values are scaled or shifted, nor (up to the hour of the day) when
+//! the times are. The number of centres of a cover bounds its memory and is its regulariser: a
+//! noisy series fills the space and makes the cover coarser.
 //!
 //! | part | source |
 //! |---|---|

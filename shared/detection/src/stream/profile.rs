@@ -5,10 +5,12 @@ use serde::{Deserialize, Serialize};
 /// The longest window that a profile may ask for, in observations.
 pub(crate) const WINDOW_MAX: usize = 10_000;
 
-/// The parameters of a [`super::StreamDetector`]. Lengths are counted in observations, so that one profile serves every interval.
+/// The parameters of a [`super::StreamDetector`]. Lengths are counted in observations, so that one
+/// profile serves every interval.
 ///
-/// The default lies on a plateau of the Numenta Anomaly Benchmark's development files: it scores 72.3 (standard profile), and between
-/// 66 and 75 when any one length or weight is halved or doubled.
+/// The default lies on a plateau of the Numenta Anomaly Benchmark's development files: it scores
+/// 72.3 (standard profile), and between 66 and 75 when any one length or weight is halved or
+/// doubled.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StreamProfile {
@@ -22,7 +24,8 @@ pub struct StreamProfile {
     pub envelope_weight: f64,
     /// Whether the calendar is a member.
     pub calendar: bool,
-    /// Centres that each cover may keep: memory is 16 bytes a centre and member, time grows with it.
+    /// Centres that each cover may keep: memory is 16 bytes a centre and member, time grows with
+    /// it.
     pub centres: usize,
     /// Radius that a cover starts with, in mean absolute deviations.
     pub radius: f64,
@@ -67,9 +70,14 @@ impl Default for StreamProfile {
 }
 
 impl StreamProfile {
-    /// Levels and envelope with few centres, for fleets of series: half the memory and time of the default.
+    /// Levels and envelope with few centres, for fleets of series: half the memory and time of the
+    /// default.
     #[must_use]
     pub fn lean() -> Self {
-        Self { calendar: false, centres: 16, ..Self::default() }
+        Self {
+            calendar: false,
+            centres: 16,
+            ..Self::default()
+        }
     }
 }

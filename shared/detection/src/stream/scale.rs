@@ -3,7 +3,8 @@
 /// Number of initial observations that are not clipped.
 const UNCLIPPED_COUNT: u64 = 50;
 
-/// A mean and a mean absolute deviation whose residuals are winsorised; both plain averages at first, exponential ones later.
+/// A mean and a mean absolute deviation whose residuals are winsorised; both plain averages at
+/// first, exponential ones later.
 #[derive(Clone, Debug)]
 pub(crate) struct Scale {
     clip: f64,
@@ -15,7 +16,13 @@ pub(crate) struct Scale {
 
 impl Scale {
     pub fn new(clip: f64, memory: f64) -> Self {
-        Self { clip: clip.max(1.0), memory: memory.max(1.0), seen: 0, mean: 0.0, deviation: 0.0 }
+        Self {
+            clip: clip.max(1.0),
+            memory: memory.max(1.0),
+            seen: 0,
+            mean: 0.0,
+            deviation: 0.0,
+        }
     }
 
     /// Returns the clipped residual of a value.
@@ -68,7 +75,10 @@ mod tests {
             scale.learn(f64::from(i % 5));
         }
         let (mean, deviation) = (scale.mean(), scale.deviation());
-        assert!((mean - 2.0).abs() < 0.05 && (deviation - 1.2).abs() < 0.05, "{mean} {deviation}");
+        assert!(
+            (mean - 2.0).abs() < 0.05 && (deviation - 1.2).abs() < 0.05,
+            "{mean} {deviation}"
+        );
         scale.learn(1e12);
         assert!((scale.mean() - mean).abs() < 0.1 && (scale.deviation() - deviation).abs() < 0.1);
     }

@@ -12,12 +12,20 @@ pub(crate) struct SlidingMax {
 
 impl SlidingMax {
     pub fn new(window: usize) -> Self {
-        Self { window: window as u64, seen: 0, candidates: VecDeque::new() }
+        Self {
+            window: window as u64,
+            seen: 0,
+            candidates: VecDeque::new(),
+        }
     }
 
     /// Adds a value and returns the new maximum.
     pub fn push(&mut self, value: f64) -> f64 {
-        while self.candidates.back().is_some_and(|(_, other)| *other <= value) {
+        while self
+            .candidates
+            .back()
+            .is_some_and(|(_, other)| *other <= value)
+        {
             self.candidates.pop_back();
         }
         self.candidates.push_back((self.seen, value));
@@ -41,7 +49,11 @@ impl SlidingMax {
     }
 
     fn expire(&mut self) {
-        while self.candidates.front().is_some_and(|(at, _)| at + self.window < self.seen) {
+        while self
+            .candidates
+            .front()
+            .is_some_and(|(at, _)| at + self.window < self.seen)
+        {
             self.candidates.pop_front();
         }
     }
@@ -57,7 +69,10 @@ mod tests {
         for window in [1, 2, 7, 50] {
             let mut sliding = SlidingMax::new(window);
             for (i, value) in values.iter().enumerate() {
-                let plain = values[(i + 1).saturating_sub(window)..=i].iter().copied().fold(f64::MIN, f64::max);
+                let plain = values[(i + 1).saturating_sub(window)..=i]
+                    .iter()
+                    .copied()
+                    .fold(f64::MIN, f64::max);
                 assert_eq!(sliding.push(*value), plain, "window {window}, value {i}");
             }
         }

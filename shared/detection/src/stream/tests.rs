@@ -13,11 +13,20 @@ fn scores(values: &[f64]) -> Vec<StreamScore> {
 
 fn scored_from(start: i64, values: &[f64]) -> Vec<StreamScore> {
     let mut detector = StreamDetector::new(&StreamProfile::default());
-    values.iter().enumerate().map(|(i, v)| detector.observe(Timestamp(start + i as i64 * STEP_MS), *v)).collect()
+    values
+        .iter()
+        .enumerate()
+        .map(|(i, v)| detector.observe(Timestamp(start + i as i64 * STEP_MS), *v))
+        .collect()
 }
 
 fn alerts(values: &[f64]) -> Vec<usize> {
-    scores(values).iter().enumerate().filter(|(_, s)| s.is_alert()).map(|(i, _)| i).collect()
+    scores(values)
+        .iter()
+        .enumerate()
+        .filter(|(_, s)| s.is_alert())
+        .map(|(i, _)| i)
+        .collect()
 }
 
 /// Maps an index to the value of a series.
@@ -43,7 +52,10 @@ fn quiet_series_of_many_kinds_stay_quiet() {
     ];
     for (kind, value) in kinds {
         let values: Vec<f64> = (0..14 * DAY).map(value).collect();
-        let late: Vec<usize> = alerts(&values).into_iter().filter(|i| *i > 2 * DAY).collect();
+        let late: Vec<usize> = alerts(&values)
+            .into_iter()
+            .filter(|i| *i > 2 * DAY)
+            .collect();
         assert!(late.len() <= 3, "{kind}: {late:?}");
     }
 }
@@ -58,31 +70,56 @@ fn a_spike_alerts_at_once() {
 
 #[test]
 fn a_new_level_alerts_and_is_accepted_once() {
-    let values: Vec<f64> = (0..10 * DAY).map(|i| daily(i) + if i >= 2_000 { 20.0 } else { 0.0 }).collect();
+    let values: Vec<f64> = (0..10 * DAY)
+        .map(|i| daily(i) + if i >= 2_000 { 20.0 } else { 0.0 })
+        .collect();
     let all = alerts(&values);
     let after: Vec<usize> = all.into_iter().filter(|i| *i >= 2_000).collect();
     assert!((2_000..2_005).contains(&after[0]), "{after:?}");
-    assert!(after.iter().filter(|i| **i >= 2_000 + DAY).count() <= 2, "{after:?}");
+    assert!(
+        after.iter().filter(|i| **i >= 2_000 + DAY).count() <= 2,
+        "{after:?}"
+    );
 }
 
 #[test]
 fn a_missing_rise_alerts_although_every_value_of_it_was_seen_before() {
-    let values: Vec<f64> =
-        (0..14 * DAY).map(|i| if i % DAY > 100 && i % DAY < 200 && i / DAY != 10 { 80.0 + noise(i) } else { 20.0 + noise(i) }).collect();
+    let values: Vec<f64> = (0..14 * DAY)
+        .map(|i| {
+            if i % DAY > 100 && i % DAY < 200 && i / DAY != 10 {
+                80.0 + noise(i)
+            } else {
+                20.0 + noise(i)
+            }
+        })
+        .collect();
     let all = alerts(&values);
-    assert!(all.iter().any(|i| (10 * DAY + 100..11 * DAY).contains(i)), "{all:?}");
+    assert!(
+        all.iter().any(|i| (10 * DAY + 100..11 * DAY).contains(i)),
+        "{all:?}"
+    );
 }
 
 #[test]
 fn a_series_that_flattens_out_alerts() {
-    let values: Vec<f64> = (0..10 * DAY).map(|i| if (2_000..2_200).contains(&i) { 0.0 } else { noise(i) * 10.0 }).collect();
+    let values: Vec<f64> = (0..10 * DAY)
+        .map(|i| {
+            if (2_000..2_200).contains(&i) {
+                0.0
+            } else {
+                noise(i) * 10.0
+            }
+        })
+        .collect();
     let all = alerts(&values);
     assert!(all.iter().any(|i| (2_000..2_200).contains(i)), "{all:?}");
 }
 
 #[test]
 fn few_alerts_when_constant_becomes_noisy() {
-    let values: Vec<f64> = (0..4_000).map(|i| if i < 2_000 { 0.0 } else { noise(i) }).collect();
+    let values: Vec<f64> = (0..4_000)
+        .map(|i| if i < 2_000 { 0.0 } else { noise(i) })
+        .collect();
     let all = alerts(&values);
     assert!(all.first() == Some(&2_000) && all.len() <= 6, "{all:?}");
 }
@@ -99,16 +136,31 @@ fn ignores_non_finite_values() {
     }
     for extreme in [f64::MAX, f64::MIN, 1e300] {
         let reported = detector.observe(Timestamp(1_000 * STEP_MS), extreme);
-        assert!((0.0..=1.0).contains(&reported.score) && reported.novelty.is_finite(), "{reported:?}");
+        assert!(
+            (0.0..=1.0).contains(&reported.score) && reported.novelty.is_finite(),
+            "{reported:?}"
+        );
     }
-    let after: Vec<StreamScore> =
-        (1_003..3_000).map(|i| detector.observe(Timestamp(i as i64 * STEP_MS), daily(i) + if i == 2_500 { 60.0 } else { 0.0 })).collect();
-    assert!(after.iter().all(|s| s.novelty.is_finite()) && after[2_500 - 1_003].is_alert(), "it recovers");
+    let after: Vec<StreamScore> = (1_003..3_000)
+        .map(|i| {
+            detector.observe(
+                Timestamp(i as i64 * STEP_MS),
+                daily(i) + if i == 2_500 { 60.0 } else { 0.0 },
+            )
+        })
+        .collect();
+    assert!(
+        after.iter().all(|s| s.novelty.is_finite()) && after[2_500 - 1_003].is_alert(),
+        "it recovers"
+    );
 }
 
 #[test]
 fn memory_is_bounded() {
-    for (profile, most) in [(StreamProfile::default(), 4_096), (StreamProfile::lean(), 2_048)] {
+    for (profile, most) in [
+        (StreamProfile::default(), 4_096),
+        (StreamProfile::lean(), 2_048),
+    ] {
         let mut detector = StreamDetector::new(&profile);
         for i in 0..20_000 {
             detector.observe(Timestamp(i as i64 * STEP_MS), noise(i) * daily(i));
@@ -122,7 +174,10 @@ fn the_lean_profile_finds_a_level_shift() {
     let mut detector = StreamDetector::new(&StreamProfile::lean());
     let found = (0..3_000).any(|i| {
         let shift = if i >= 2_000 { 30.0 } else { 0.0 };
-        detector.observe(Timestamp(i as i64 * STEP_MS), daily(i) + shift).is_alert() && i >= 2_000
+        detector
+            .observe(Timestamp(i as i64 * STEP_MS), daily(i) + shift)
+            .is_alert()
+            && i >= 2_000
     });
     assert!(found);
 }

@@ -10,15 +10,29 @@ use std::collections::BTreeMap;
 #[test]
 fn ignores_non_finite_values() {
     let (mut plain, mut fouled) = (Bench::new(1), Bench::new(1));
-    let names =
-        ["container.cpu.usage", "container.memory.working_set", "k8s.container.restarts", "k8s.deployment.desired", "no.such.metric"];
+    let names = [
+        "container.cpu.usage",
+        "container.memory.working_set",
+        "k8s.container.restarts",
+        "k8s.deployment.desired",
+        "no.such.metric",
+    ];
     for step in 0..60 {
         for name in names {
             for value in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY] {
-                fouled.detector.observe(&gauge("cart", "p0", name, fouled.now(), value));
+                fouled
+                    .detector
+                    .observe(&gauge("cart", "p0", name, fouled.now(), value));
             }
         }
-        let shape = if step > 50 { Shape { median_ms: 500.0, ..Shape::default() } } else { Shape::default() };
+        let shape = if step > 50 {
+            Shape {
+                median_ms: 500.0,
+                ..Shape::default()
+            }
+        } else {
+            Shape::default()
+        };
         assert_eq!(plain.run(shape), fouled.run(shape));
     }
 }
@@ -29,7 +43,15 @@ fn the_same_signals_give_the_same_anomalies() {
         let mut bench = Bench::new(12);
         (0..200)
             .flat_map(|step| {
-                bench.run(if step % 50 > 40 { Shape { error_ratio: 0.2, cpu: 0.97, ..Shape::default() } } else { Shape::default() })
+                bench.run(if step % 50 > 40 {
+                    Shape {
+                        error_ratio: 0.2,
+                        cpu: 0.97,
+                        ..Shape::default()
+                    }
+                } else {
+                    Shape::default()
+                })
             })
             .collect::<Vec<_>>()
     };
@@ -38,24 +60,45 @@ fn the_same_signals_give_the_same_anomalies() {
 
 #[test]
 fn services_pods_and_series_are_bounded() {
-    let mut detector = Detector::new(DetectionSettings { services_max: 10, series_max: 50, ..DetectionSettings::default() });
+    let mut detector = Detector::new(DetectionSettings {
+        services_max: 10,
+        series_max: 50,
+        ..DetectionSettings::default()
+    });
     let at = Timestamp(START_MS);
     for i in 0..100 {
-        detector.observe(&gauge(&format!("s{i}"), "p0", "container.cpu.usage", at, 0.1));
+        detector.observe(&gauge(
+            &format!("s{i}"),
+            "p0",
+            "container.cpu.usage",
+            at,
+            0.1,
+        ));
         let point = MetricPoint {
             resource: resource("s0", "p0"),
             name: "http.server.request.duration".into(),
             unit: "s".into(),
             attributes: BTreeMap::from([("http.route".to_owned(), format!("/{i}"))]),
             at,
-            value: MetricValue::Sum { value: 1.0, monotonic: true, temporality: Temporality::Cumulative, start: at },
+            value: MetricValue::Sum {
+                value: 1.0,
+                monotonic: true,
+                temporality: Temporality::Cumulative,
+                start: at,
+            },
         };
         detector.observe(&Signal::Metric(point));
     }
     assert_eq!(detector.services().count(), 10);
     assert_eq!(detector.left_out(), 90 + 50);
     // Silent services are evicted.
-    detector.observe(&gauge("late", "p0", "container.cpu.usage", at.plus_ms(3_600_000), 0.1));
+    detector.observe(&gauge(
+        "late",
+        "p0",
+        "container.cpu.usage",
+        at.plus_ms(3_600_000),
+        0.1,
+    ));
     assert_eq!(detector.services().collect::<Vec<_>>(), [&id("late")]);
 }
 
@@ -65,7 +108,18 @@ fn a_clock_set_back_does_not_stop_detection() {
     bench.warm(20);
     bench.detector.tick(bench.now().plus_ms(3_600_000));
     bench.detector.tick(bench.now());
-    assert!(bench.until(picket_core::anomaly::Symptom::CpuHigh, 6, Shape { cpu: 0.99, ..Shape::default() }).is_some());
+    assert!(
+        bench
+            .until(
+                picket_core::anomaly::Symptom::CpuHigh,
+                6,
+                Shape {
+                    cpu: 0.99,
+                    ..Shape::default()
+                }
+            )
+            .is_some()
+    );
 }
 
 proptest! {

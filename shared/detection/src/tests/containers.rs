@@ -13,8 +13,13 @@ fn at(report: i64) -> Timestamp {
 }
 
 fn of(container: &str, name: &str, at: Timestamp, value: f64) -> Signal {
-    let Signal::Metric(mut point) = gauge("cart", "cart-1", name, at, value) else { unreachable!() };
-    point.resource.attributes.insert("k8s.container.name".to_owned(), container.to_owned());
+    let Signal::Metric(mut point) = gauge("cart", "cart-1", name, at, value) else {
+        unreachable!()
+    };
+    point
+        .resource
+        .attributes
+        .insert("k8s.container.name".to_owned(), container.to_owned());
     Signal::Metric(point)
 }
 
@@ -22,8 +27,13 @@ fn of(container: &str, name: &str, at: Timestamp, value: f64) -> Signal {
 fn reported(reports: i64, signals: impl Fn(i64) -> Vec<Signal>) -> (Detector, Vec<(i64, Symptom)>) {
     let (mut detector, mut reported) = (Detector::new(DetectionSettings::default()), Vec::new());
     for report in 0..reports {
-        signals(report).iter().for_each(|signal| detector.observe(signal));
-        let found = detector.tick(at(report)).into_iter().filter(|a| a.symptom != Symptom::JointlyUnusual);
+        signals(report)
+            .iter()
+            .for_each(|signal| detector.observe(signal));
+        let found = detector
+            .tick(at(report))
+            .into_iter()
+            .filter(|a| a.symptom != Symptom::JointlyUnusual);
         reported.extend(found.map(|a| (report, a.symptom)));
     }
     (detector, reported)
@@ -37,30 +47,61 @@ fn evaluates_container_separately_from_sidecar() {
         let signals = containers.map(|(container, limit, memory, cores)| {
             [
                 of(container, "k8s.container.memory_limit", at(report), limit),
-                of(container, "container.memory.working_set", at(report), memory + 1e5 * (report % 3) as f64),
+                of(
+                    container,
+                    "container.memory.working_set",
+                    at(report),
+                    memory + 1e5 * (report % 3) as f64,
+                ),
                 of(container, "k8s.container.cpu_limit", at(report), 1.0),
                 of(container, "container.cpu.usage", at(report), cores),
             ]
         });
         signals.concat()
     });
-    assert!(reported.iter().all(|(report, symptom)| *report >= 30 && *symptom == Symptom::CpuHigh) && !reported.is_empty(), "{reported:?}");
+    assert!(
+        reported
+            .iter()
+            .all(|(report, symptom)| *report >= 30 && *symptom == Symptom::CpuHigh)
+            && !reported.is_empty(),
+        "{reported:?}"
+    );
     let readings = detector.readings(&id("cart"), at(39));
-    assert_eq!((readings.container.as_deref(), readings.memory_limit_bytes), (Some("cart"), Some(1e9)));
+    assert_eq!(
+        (readings.container.as_deref(), readings.memory_limit_bytes),
+        (Some("cart"), Some(1e9))
+    );
 }
 
 #[test]
 fn infers_oom_kill_from_full_memory() {
-    for (share, expected) in [(0.98, vec![Symptom::OomKilled, Symptom::Restarts]), (0.5, vec![Symptom::Restarts])] {
+    for (share, expected) in [
+        (0.98, vec![Symptom::OomKilled, Symptom::Restarts]),
+        (0.5, vec![Symptom::Restarts]),
+    ] {
         let (_, reported) = reported(12, |report| {
             let memory = if report == 9 { share } else { 0.3 };
             vec![
                 of("cart", "k8s.container.memory_limit", at(report), 1e9),
-                of("cart", "container.memory.working_set", at(report), memory * 1e9),
-                of("cart", "k8s.container.restarts", at(report), if report < 10 { 4.0 } else { 5.0 }),
+                of(
+                    "cart",
+                    "container.memory.working_set",
+                    at(report),
+                    memory * 1e9,
+                ),
+                of(
+                    "cart",
+                    "k8s.container.restarts",
+                    at(report),
+                    if report < 10 { 4.0 } else { 5.0 },
+                ),
             ]
         });
-        let first: Vec<_> = reported.iter().filter(|(report, _)| *report == 10).map(|(_, symptom)| *symptom).collect();
+        let first: Vec<_> = reported
+            .iter()
+            .filter(|(report, _)| *report == 10)
+            .map(|(_, symptom)| *symptom)
+            .collect();
         assert_eq!(first, expected, "{reported:?}");
     }
 }
@@ -71,28 +112,66 @@ fn the_container_that_was_killed_for_memory_is_named() {
         let mut detector = Detector::new(DetectionSettings::default());
         let mut found = Vec::new();
         for report in 0..12 {
-            for (container, restarts) in [("cart", 0.0), ("istio-proxy", if report < 10 { 0.0 } else { 1.0 })] {
-                let Signal::Metric(mut ended) = of(container, "k8s.container.restarts", at(report), restarts) else { unreachable!() };
+            for (container, restarts) in [
+                ("cart", 0.0),
+                ("istio-proxy", if report < 10 { 0.0 } else { 1.0 }),
+            ] {
+                let Signal::Metric(mut ended) =
+                    of(container, "k8s.container.restarts", at(report), restarts)
+                else {
+                    unreachable!()
+                };
                 let key = "k8s.container.status.last_terminated_reason".to_owned();
-                ended.attributes.extend(reason.map(|reason| (key, reason.to_owned())));
-                detector.observe(&of(container, "k8s.container.memory_limit", at(report), 5e7));
-                detector.observe(&of(container, "container.memory.working_set", at(report), 4.9e7));
+                ended
+                    .attributes
+                    .extend(reason.map(|reason| (key, reason.to_owned())));
+                detector.observe(&of(
+                    container,
+                    "k8s.container.memory_limit",
+                    at(report),
+                    5e7,
+                ));
+                detector.observe(&of(
+                    container,
+                    "container.memory.working_set",
+                    at(report),
+                    4.9e7,
+                ));
                 detector.observe(&Signal::Metric(ended));
             }
             found = detector.tick(at(report));
         }
-        let killed: Vec<_> = found.iter().filter(|a| a.symptom == Symptom::OomKilled).map(|a| a.object.as_deref()).collect();
+        let killed: Vec<_> = found
+            .iter()
+            .filter(|a| a.symptom == Symptom::OomKilled)
+            .map(|a| a.object.as_deref())
+            .collect();
         assert_eq!(killed, [Some("istio-proxy")], "its reason is {reason:?}");
-        assert!(found.iter().any(|a| a.symptom == Symptom::Restarts && a.object.is_none()));
+        assert!(
+            found
+                .iter()
+                .any(|a| a.symptom == Symptom::Restarts && a.object.is_none())
+        );
     }
 }
 
 #[test]
 fn infers_restart_from_cpu_time_reset() {
     let (_, reported) = reported(12, |report| {
-        let Signal::Metric(mut point) = of("cart", "container.cpu.time", at(report), 0.0) else { unreachable!() };
-        let start = if report < 10 { Timestamp(START_MS - 500_000) } else { at(10).plus_ms(-3_000) };
-        point.value = MetricValue::Sum { value: report as f64, monotonic: true, temporality: Temporality::Cumulative, start };
+        let Signal::Metric(mut point) = of("cart", "container.cpu.time", at(report), 0.0) else {
+            unreachable!()
+        };
+        let start = if report < 10 {
+            Timestamp(START_MS - 500_000)
+        } else {
+            at(10).plus_ms(-3_000)
+        };
+        point.value = MetricValue::Sum {
+            value: report as f64,
+            monotonic: true,
+            temporality: Temporality::Cumulative,
+            start,
+        };
         vec![Signal::Metric(point)]
     });
     assert_eq!(reported, [(10, Symptom::Restarts), (11, Symptom::Restarts)]);
@@ -100,9 +179,25 @@ fn infers_restart_from_cpu_time_reset() {
 
 #[test]
 fn repeated_restarts_are_a_crash_loop() {
-    let (_, reported) = reported(12, |report| vec![of("cart", "k8s.container.restarts", at(report), (report / 2) as f64)]);
-    let first = |symptom| reported.iter().find(|(_, reported)| *reported == symptom).map(|(report, _)| *report);
-    assert_eq!((first(Symptom::Restarts), first(Symptom::CrashLoop)), (Some(2), Some(6)), "the third restart");
+    let (_, reported) = reported(12, |report| {
+        vec![of(
+            "cart",
+            "k8s.container.restarts",
+            at(report),
+            (report / 2) as f64,
+        )]
+    });
+    let first = |symptom| {
+        reported
+            .iter()
+            .find(|(_, reported)| *reported == symptom)
+            .map(|(report, _)| *report)
+    };
+    assert_eq!(
+        (first(Symptom::Restarts), first(Symptom::CrashLoop)),
+        (Some(2), Some(6)),
+        "the third restart"
+    );
 }
 
 #[test]
@@ -111,9 +206,24 @@ fn blames_full_node_disk_on_heavy_user() {
         let (_, reported) = reported(10, |report| {
             let free = if report < 5 { 0.5 } else { 0.06 };
             let sizes = [("capacity", 1.0), ("available", free), ("usage", used)];
-            sizes.map(|(part, share)| of("cart", &format!("container.filesystem.{part}"), at(report), share * 1e11)).to_vec()
+            sizes
+                .map(|(part, share)| {
+                    of(
+                        "cart",
+                        &format!("container.filesystem.{part}"),
+                        at(report),
+                        share * 1e11,
+                    )
+                })
+                .to_vec()
         });
-        assert_eq!(reported.iter().any(|(_, symptom)| *symptom == Symptom::DiskFilling), is_reported, "{reported:?}");
+        assert_eq!(
+            reported
+                .iter()
+                .any(|(_, symptom)| *symptom == Symptom::DiskFilling),
+            is_reported,
+            "{reported:?}"
+        );
         assert!(reported.iter().all(|(report, _)| *report >= 5));
     }
 }

@@ -11,14 +11,20 @@ use std::collections::BTreeMap;
 
 pub const INTERVAL_MS: i64 = 5_000;
 pub const START_MS: i64 = 1_700_000_000_000;
-const BOUNDS: [f64; 14] = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0];
+const BOUNDS: [f64; 14] = [
+    0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0,
+];
 
 pub fn id(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
 pub fn resource(service: &str, pod: &str) -> Resource {
-    Resource { service: id(service), pod: Some(pod.to_owned()), ..Resource::default() }
+    Resource {
+        service: id(service),
+        pod: Some(pod.to_owned()),
+        ..Resource::default()
+    }
 }
 
 pub fn gauge(service: &str, pod: &str, name: &str, at: Timestamp, value: f64) -> Signal {
@@ -43,9 +49,18 @@ pub fn with_attribute(signal: Signal, key: &str, value: &str) -> Signal {
 }
 
 pub fn event(service: &str, reason: &str, at: Timestamp, extra: &[(&str, &str)]) -> Signal {
-    let mut attributes: BTreeMap<_, _> = extra.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+    let mut attributes: BTreeMap<_, _> = extra
+        .iter()
+        .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
+        .collect();
     attributes.insert("k8s.event.reason".to_owned(), reason.to_owned());
-    Signal::Log(LogRecord { resource: resource(service, "p0"), at, severity: 9, body: String::new(), attributes })
+    Signal::Log(LogRecord {
+        resource: resource(service, "p0"),
+        at,
+        severity: 9,
+        body: String::new(),
+        attributes,
+    })
 }
 
 /// The behaviour of the service during one interval.
@@ -63,7 +78,14 @@ pub struct Shape {
 
 impl Default for Shape {
     fn default() -> Self {
-        Self { rate: 40.0, median_ms: 30.0, error_ratio: 0.002, cpu: 0.35, memory: 0.5, error_logs: 0.3 }
+        Self {
+            rate: 40.0,
+            median_ms: 30.0,
+            error_ratio: 0.002,
+            cpu: 0.35,
+            memory: 0.5,
+            error_logs: 0.3,
+        }
     }
 }
 
@@ -117,12 +139,22 @@ impl Emitter {
         self.start = at;
     }
 
-    fn histogram(&self, name: &str, pod: usize, at: Timestamp, counts: &[u64], attributes: &[(&str, &str)]) -> Signal {
+    fn histogram(
+        &self,
+        name: &str,
+        pod: usize,
+        at: Timestamp,
+        counts: &[u64],
+        attributes: &[(&str, &str)],
+    ) -> Signal {
         Signal::Metric(MetricPoint {
             resource: resource(&self.service, &format!("p{pod}")),
             name: name.to_owned(),
             unit: "s".to_owned(),
-            attributes: attributes.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect(),
+            attributes: attributes
+                .iter()
+                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
+                .collect(),
             at,
             value: MetricValue::Histogram {
                 bounds: BOUNDS.to_vec(),
@@ -141,7 +173,11 @@ impl Emitter {
                 let seconds = shape.median_ms / 1_000.0 * (0.45 * self.gaussian()).exp();
                 let bucket = BOUNDS.partition_point(|b| *b < seconds);
                 let failed = self.unit() < shape.error_ratio;
-                let counts = if failed { &mut self.failed } else { &mut self.ok };
+                let counts = if failed {
+                    &mut self.failed
+                } else {
+                    &mut self.ok
+                };
                 counts[pod][bucket] += 1;
             }
         }
@@ -153,7 +189,13 @@ impl Emitter {
         let mut out = Vec::new();
         for pod in 0..self.pods {
             let name = format!("p{pod}");
-            out.push(self.histogram("http.server.request.duration", pod, at, &self.ok[pod], &[("http.response.status_code", "200")]));
+            out.push(self.histogram(
+                "http.server.request.duration",
+                pod,
+                at,
+                &self.ok[pod],
+                &[("http.response.status_code", "200")],
+            ));
             // As SDKs do: a counter appears with its first count.
             if self.failed[pod].iter().any(|c| *c > 0) {
                 out.push(self.histogram(
@@ -164,15 +206,42 @@ impl Emitter {
                     &[("http.response.status_code", "500")],
                 ));
             }
-            let (cpu, memory) = (shape.cpu * (1.0 + 0.08 * self.gaussian()), shape.memory * (1.0 + 0.02 * self.gaussian()));
+            let (cpu, memory) = (
+                shape.cpu * (1.0 + 0.08 * self.gaussian()),
+                shape.memory * (1.0 + 0.02 * self.gaussian()),
+            );
             out.push(gauge(&self.service, &name, "container.cpu.usage", at, cpu));
-            out.push(gauge(&self.service, &name, "k8s.container.cpu_limit", at, 1.0));
-            out.push(gauge(&self.service, &name, "container.memory.working_set", at, memory * 1e9));
-            out.push(gauge(&self.service, &name, "k8s.container.memory_limit", at, 1e9));
+            out.push(gauge(
+                &self.service,
+                &name,
+                "k8s.container.cpu_limit",
+                at,
+                1.0,
+            ));
+            out.push(gauge(
+                &self.service,
+                &name,
+                "container.memory.working_set",
+                at,
+                memory * 1e9,
+            ));
+            out.push(gauge(
+                &self.service,
+                &name,
+                "k8s.container.memory_limit",
+                at,
+                1e9,
+            ));
         }
         for _ in 0..self.poisson(shape.error_logs) {
             let resource = resource(&self.service, "p0");
-            out.push(Signal::Log(LogRecord { resource, at, severity: 17, body: "failed".into(), attributes: BTreeMap::new() }));
+            out.push(Signal::Log(LogRecord {
+                resource,
+                at,
+                severity: 17,
+                body: "failed".into(),
+                attributes: BTreeMap::new(),
+            }));
         }
         out
     }
@@ -181,9 +250,22 @@ impl Emitter {
     pub fn emit_calls(&mut self, at: Timestamp, peer: &str, shape: Shape) -> Vec<Signal> {
         self.serve(&shape);
         let calls = |counts: &[u64], pod, code| {
-            self.histogram("http.client.request.duration", pod, at, counts, &[("peer.service", peer), ("http.response.status_code", code)])
+            self.histogram(
+                "http.client.request.duration",
+                pod,
+                at,
+                counts,
+                &[("peer.service", peer), ("http.response.status_code", code)],
+            )
         };
-        (0..self.pods).flat_map(|pod| [calls(&self.ok[pod], pod, "200"), calls(&self.failed[pod], pod, "503")]).collect()
+        (0..self.pods)
+            .flat_map(|pod| {
+                [
+                    calls(&self.ok[pod], pod, "200"),
+                    calls(&self.failed[pod], pod, "503"),
+                ]
+            })
+            .collect()
     }
 }
 
@@ -196,7 +278,11 @@ pub struct Bench {
 
 impl Bench {
     pub fn new(seed: u64) -> Self {
-        Self { detector: Detector::new(DetectionSettings::default()), emitter: Emitter::new("cart", 3, seed), step: 0 }
+        Self {
+            detector: Detector::new(DetectionSettings::default()),
+            emitter: Emitter::new("cart", 3, seed),
+            step: 0,
+        }
     }
 
     pub fn now(&self) -> Timestamp {

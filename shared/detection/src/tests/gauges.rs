@@ -22,18 +22,37 @@ fn reports_then_accepts_new_level() {
     let mut reported = Vec::new();
     for step in 0..900 {
         let level = if step >= 600 { 400.0 } else { 100.0 };
-        detector.observe(&gauge("cart", "p0", "queue.depth", at(step), level + 5.0 * noise(step)));
+        detector.observe(&gauge(
+            "cart",
+            "p0",
+            "queue.depth",
+            at(step),
+            level + 5.0 * noise(step),
+        ));
         for anomaly in detector.tick(at(step)) {
-            assert_eq!((&anomaly.service, anomaly.symptom), (&id("cart"), Symptom::MetricUnusual));
+            assert_eq!(
+                (&anomaly.service, anomaly.symptom),
+                (&id("cart"), Symptom::MetricUnusual)
+            );
             reported.push((step, anomaly));
         }
     }
-    let (first, anomaly) = reported.iter().find(|(step, _)| *step >= 600).expect("it is four times as high as ever");
+    let (first, anomaly) = reported
+        .iter()
+        .find(|(step, _)| *step >= 600)
+        .expect("it is four times as high as ever");
     assert!(*first < 612, "told at {first}");
     assert_eq!(anomaly.direction, Direction::Up);
-    assert!(anomaly.value > 300.0 && (anomaly.expected - 100.0).abs() < 40.0, "{anomaly:?}");
+    assert!(
+        anomaly.value > 300.0 && (anomaly.expected - 100.0).abs() < 40.0,
+        "{anomaly:?}"
+    );
     assert!(anomaly.object.as_deref() == Some("queue.depth") && anomaly.score >= 3.0);
-    assert!(reported.iter().all(|(step, _)| *step < 640), "the new level is accepted: {:?}", reported.last());
+    assert!(
+        reported.iter().all(|(step, _)| *step < 640),
+        "the new level is accepted: {:?}",
+        reported.last()
+    );
 }
 
 #[test]
@@ -48,7 +67,11 @@ fn many_volatile_gauges_raise_few_anomalies() {
             let value = 50.0 + 20.0 * noise(1_000 * n + jumps) + noise(7_919 * n + step);
             detector.observe(&gauge("cart", "p0", &format!("own.{n}"), at(step), value));
         }
-        let now: std::collections::BTreeSet<_> = detector.tick(at(step)).into_iter().filter_map(|a| a.object).collect();
+        let now: std::collections::BTreeSet<_> = detector
+            .tick(at(step))
+            .into_iter()
+            .filter_map(|a| a.object)
+            .collect();
         reported += now.difference(&before).count();
         before = now;
     }

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 const STEP_MS: i64 = 60_000;
 
-/// A pod that reports: its name, the minute in which its process started, and what it has served since.
+/// A pod that reports: its name, the minute in which its process started, and what it has served
+/// since.
 type Reporting<'a> = (&'a str, i64, u64);
 
 struct Watched {
@@ -28,13 +29,22 @@ fn served(pod: &str, now: Timestamp, start: i64, total: u64, temporality: Tempor
         unit: "s".to_owned(),
         attributes: BTreeMap::new(),
         at: now,
-        value: MetricValue::Sum { value: total as f64, monotonic: true, temporality, start: at(start) },
+        value: MetricValue::Sum {
+            value: total as f64,
+            monotonic: true,
+            temporality,
+            start: at(start),
+        },
     })
 }
 
 impl Watched {
     fn new(replicas: u32) -> Self {
-        Self { detector: Detector::new(DetectionSettings::default()), minute: 0, replicas }
+        Self {
+            detector: Detector::new(DetectionSettings::default()),
+            minute: 0,
+            replicas,
+        }
     }
 
     /// Lets the pods report for `minutes`. Returns the idle time in minutes, if it is measured.
@@ -43,7 +53,8 @@ impl Watched {
             self.minute += 1;
             let now = at(self.minute);
             for (pod, start, total) in pods {
-                self.detector.observe(&served(pod, now, *start, *total, Temporality::Cumulative));
+                self.detector
+                    .observe(&served(pod, now, *start, *total, Temporality::Cumulative));
             }
             self.look(now)
         })
@@ -51,7 +62,10 @@ impl Watched {
 
     fn look(&mut self, now: Timestamp) -> Option<i64> {
         self.detector.tick(now);
-        self.detector.idleness(&id("cart"), self.replicas).filter(|idle| idle.is_measured).map(|idle| idle.quiet_ms / STEP_MS)
+        self.detector
+            .idleness(&id("cart"), self.replicas)
+            .filter(|idle| idle.is_measured)
+            .map(|idle| idle.quiet_ms / STEP_MS)
     }
 }
 
@@ -62,9 +76,17 @@ fn only_measured_time_counts() {
     let mut cart = Watched::new(2);
     assert_eq!(cart.run(101, &BOTH), Some(100));
     assert_eq!(cart.run(8, &[]), None, "the gateway is away");
-    assert_eq!(cart.run(11, &BOTH), Some(110), "nine minutes lie between its reports");
+    assert_eq!(
+        cart.run(11, &BOTH),
+        Some(110),
+        "nine minutes lie between its reports"
+    );
     assert_eq!(cart.run(30, &[]), None);
-    assert_eq!(cart.run(11, &BOTH), Some(10), "half an hour may have held anything");
+    assert_eq!(
+        cart.run(11, &BOTH),
+        Some(10),
+        "half an hour may have held anything"
+    );
 }
 
 #[test]
@@ -73,7 +95,13 @@ fn ended_series_does_not_count_as_idle() {
     cart.run(101, &BOTH);
     for _ in 0..60 {
         // The pod is alive but no longer reports its requests.
-        cart.detector.observe(&gauge("cart", "b", "container.cpu.usage", at(cart.minute + 1), 0.3));
+        cart.detector.observe(&gauge(
+            "cart",
+            "b",
+            "container.cpu.usage",
+            at(cart.minute + 1),
+            0.3,
+        ));
         cart.run(1, &BOTH[..1]);
     }
     assert_eq!(cart.look(at(cart.minute)), None);
@@ -87,7 +115,9 @@ fn new_nonzero_counter_resets_idle_time() {
     // A new counter has seen requests at an unknown time.
     let mut probe = served("a", at(102), -9_000, 40, Temporality::Cumulative);
     if let Signal::Metric(point) = &mut probe {
-        point.attributes.insert("http.route".to_owned(), "/".to_owned());
+        point
+            .attributes
+            .insert("http.route".to_owned(), "/".to_owned());
     }
     cart.detector.observe(&probe);
     assert_eq!(cart.run(1, &[]), Some(0));
@@ -97,27 +127,63 @@ fn new_nonzero_counter_resets_idle_time() {
 fn handles_replaced_and_scaled_pods() {
     let mut cart = Watched::new(2);
     cart.run(101, &BOTH);
-    assert_eq!(cart.run(20, &[BOTH[0], ("c", 101, 0)]), Some(119), "one was replaced");
+    assert_eq!(
+        cart.run(20, &[BOTH[0], ("c", 101, 0)]),
+        Some(119),
+        "one was replaced"
+    );
     cart.replicas = 1;
-    assert_eq!(cart.run(20, &[("c", 101, 0)]), Some(139), "one was scaled down");
+    assert_eq!(
+        cart.run(20, &[("c", 101, 0)]),
+        Some(139),
+        "one was scaled down"
+    );
     cart.replicas = 0;
     assert_eq!(cart.run(5, &[]), None, "no pod, no measurement");
     cart.replicas = 2;
-    assert_eq!(cart.run(5, &[("d", 146, 0)]), None, "the other one has not reported");
-    assert_eq!(cart.run(10, &[("d", 146, 0), ("e", 151, 2)]), Some(9), "it was called at once");
+    assert_eq!(
+        cart.run(5, &[("d", 146, 0)]),
+        None,
+        "the other one has not reported"
+    );
+    assert_eq!(
+        cart.run(10, &[("d", 146, 0), ("e", 151, 2)]),
+        Some(9),
+        "it was called at once"
+    );
 }
 
 #[test]
 fn handles_counter_resets() {
     let mut cart = Watched::new(1);
     cart.run(101, &[("a", -500, 7)]);
-    assert_eq!(cart.run(20, &[("a", 101, 0)]), Some(120), "a new process without requests");
-    assert_eq!(cart.run(20, &[("a", 121, 3)]), Some(19), "a new process with requests");
-    let restarts = |count: f64| gauge("cart", "a", "k8s.container.restarts", at(141 + count as i64), count);
+    assert_eq!(
+        cart.run(20, &[("a", 101, 0)]),
+        Some(120),
+        "a new process without requests"
+    );
+    assert_eq!(
+        cart.run(20, &[("a", 121, 3)]),
+        Some(19),
+        "a new process with requests"
+    );
+    let restarts = |count: f64| {
+        gauge(
+            "cart",
+            "a",
+            "k8s.container.restarts",
+            at(141 + count as i64),
+            count,
+        )
+    };
     cart.detector.observe(&restarts(0.0));
     cart.run(2, &[("a", 121, 3)]);
     cart.detector.observe(&restarts(1.0));
-    assert_eq!(cart.run(10, &[("a", 141, 0)]), Some(9), "it may have died of a request that it could not report");
+    assert_eq!(
+        cart.run(10, &[("a", 141, 0)]),
+        Some(9),
+        "it may have died of a request that it could not report"
+    );
 }
 
 #[test]
@@ -149,7 +215,11 @@ fn server_span_resets_idle_time() {
         }));
         cart.run(10, &BOTH)
     };
-    assert_eq!(span(SpanKind::Client), Some(110), "outgoing calls do not count");
+    assert_eq!(
+        span(SpanKind::Client),
+        Some(110),
+        "outgoing calls do not count"
+    );
     assert_eq!(span(SpanKind::Server), Some(10));
 }
 
@@ -157,12 +227,17 @@ fn server_span_resets_idle_time() {
 fn skips_time_of_lost_delta() {
     let mut cart = Watched::new(1);
     let mut report = |minute: i64, since: i64| {
-        cart.detector.observe(&served("a", at(minute), since, 0, Temporality::Delta));
+        cart.detector
+            .observe(&served("a", at(minute), since, 0, Temporality::Delta));
         cart.look(at(minute))
     };
     let reported: Vec<_> = (1..=10).map(|minute| report(minute, minute - 1)).collect();
     assert_eq!(reported.last(), Some(&Some(9)));
-    assert_eq!(report(12, 11), Some(10), "the difference of the eleventh minute is lost");
+    assert_eq!(
+        report(12, 11),
+        Some(10),
+        "the difference of the eleventh minute is lost"
+    );
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Tests that detection counts reports instead of elapsed time, at intervals from seconds to minutes.
+//! Tests that detection counts reports instead of elapsed time, at intervals from seconds to
+//! minutes.
 
 use super::emitter::{Emitter, START_MS, Shape};
 use crate::{DetectionSettings, Detector};
@@ -19,14 +20,25 @@ struct Paced {
 
 impl Paced {
     fn new(every_s: i64, seed: u64) -> Self {
-        let (detector, emitter) = (Detector::new(DetectionSettings::default()), Emitter::new("cart", 3, seed));
-        Self { detector, emitter, now: Timestamp(START_MS), every_ms: every_s * 1_000 }
+        let (detector, emitter) = (
+            Detector::new(DetectionSettings::default()),
+            Emitter::new("cart", 3, seed),
+        );
+        Self {
+            detector,
+            emitter,
+            now: Timestamp(START_MS),
+            every_ms: every_s * 1_000,
+        }
     }
 
     /// Sends one report and returns the anomalies of each tick until the next.
     fn report(&mut self, shape: Shape) -> Vec<Vec<Anomaly>> {
         // The emitter serves five seconds' requests at a time. A fifth of them is enough.
-        let shape = Shape { rate: shape.rate * self.every_ms as f64 / 25_000.0, ..shape };
+        let shape = Shape {
+            rate: shape.rate * self.every_ms as f64 / 25_000.0,
+            ..shape
+        };
         for signal in self.emitter.emit(self.now, shape) {
             self.detector.observe(&signal);
         }
@@ -35,7 +47,9 @@ impl Paced {
 
     /// Returns the anomalies of each tick until the next report is due.
     fn look(&mut self) -> Vec<Vec<Anomaly>> {
-        let reported = (0..self.every_ms / TICK_MS).map(|tick| self.detector.tick(self.now.plus_ms(tick * TICK_MS))).collect();
+        let reported = (0..self.every_ms / TICK_MS)
+            .map(|tick| self.detector.tick(self.now.plus_ms(tick * TICK_MS)))
+            .collect();
         self.now = self.now.plus_ms(self.every_ms);
         reported
     }
@@ -49,28 +63,75 @@ fn shows(anomalies: &[Anomaly], symptom: Symptom) -> bool {
 fn detects_fault_in_three_reports_at_any_interval() {
     for every_s in [5, 10, 60, 300] {
         for (symptom, shape) in [
-            (Symptom::LatencyHigh, Shape { median_ms: 200.0, ..Shape::default() }),
-            (Symptom::ErrorRateHigh, Shape { error_ratio: 0.3, ..Shape::default() }),
-            (Symptom::CpuHigh, Shape { cpu: 0.99, ..Shape::default() }),
-            (Symptom::MemoryHigh, Shape { memory: 0.97, ..Shape::default() }),
-            (Symptom::TrafficLow, Shape { rate: 4.0, ..Shape::default() }),
+            (
+                Symptom::LatencyHigh,
+                Shape {
+                    median_ms: 200.0,
+                    ..Shape::default()
+                },
+            ),
+            (
+                Symptom::ErrorRateHigh,
+                Shape {
+                    error_ratio: 0.3,
+                    ..Shape::default()
+                },
+            ),
+            (
+                Symptom::CpuHigh,
+                Shape {
+                    cpu: 0.99,
+                    ..Shape::default()
+                },
+            ),
+            (
+                Symptom::MemoryHigh,
+                Shape {
+                    memory: 0.97,
+                    ..Shape::default()
+                },
+            ),
+            (
+                Symptom::TrafficLow,
+                Shape {
+                    rate: 4.0,
+                    ..Shape::default()
+                },
+            ),
         ] {
             let mut paced = Paced::new(every_s, 3);
             for report in 0..20 {
-                let reported = paced.report(Shape { error_logs: 0.0, ..Shape::default() }).concat();
-                assert!(reported.is_empty(), "report {report} every {every_s} s: {:?}", reported[0]);
+                let reported = paced
+                    .report(Shape {
+                        error_logs: 0.0,
+                        ..Shape::default()
+                    })
+                    .concat();
+                assert!(
+                    reported.is_empty(),
+                    "report {report} every {every_s} s: {:?}",
+                    reported[0]
+                );
             }
             let reports = (1..=10).find(|_| shows(&paced.report(shape).concat(), symptom));
-            assert!(reports.is_some_and(|n| n <= 3), "{symptom:?} every {every_s} s: {reports:?}");
+            assert!(
+                reports.is_some_and(|n| n <= 3),
+                "{symptom:?} every {every_s} s: {reports:?}"
+            );
             for _ in 0..5 {
                 for (tick, reported) in paced.report(shape).into_iter().enumerate() {
                     let one = reported.iter().find(|a| a.symptom == symptom);
-                    let one = one.unwrap_or_else(|| panic!("{symptom:?} every {every_s} s is gone at tick {tick}"));
+                    let one = one.unwrap_or_else(|| {
+                        panic!("{symptom:?} every {every_s} s is gone at tick {tick}")
+                    });
                     assert!(one.last_seen.since_ms(one.onset) > 0);
                 }
             }
             (0..2).for_each(|_| drop(paced.report(Shape::default())));
-            assert!(!shows(&paced.report(Shape::default()).concat(), symptom), "{symptom:?} every {every_s} s is not over");
+            assert!(
+                !shows(&paced.report(Shape::default()).concat(), symptom),
+                "{symptom:?} every {every_s} s is not over"
+            );
         }
     }
 }
@@ -79,12 +140,25 @@ fn detects_fault_in_three_reports_at_any_interval() {
 fn report_is_valid_until_next_is_due() {
     let mut paced = Paced::new(60, 3);
     (0..20).for_each(|_| drop(paced.report(Shape::default())));
-    let slow = Shape { median_ms: 200.0, ..Shape::default() };
+    let slow = Shape {
+        median_ms: 200.0,
+        ..Shape::default()
+    };
     let last = (0..4).flat_map(|_| paced.report(slow)).last().unwrap();
-    let one = last.iter().find(|a| a.symptom == Symptom::LatencyHigh).expect("it lasts");
-    assert_eq!(one.last_seen, paced.now.plus_ms(-TICK_MS), "an outage does not pass because its next report is not there yet");
+    let one = last
+        .iter()
+        .find(|a| a.symptom == Symptom::LatencyHigh)
+        .expect("it lasts");
+    assert_eq!(
+        one.last_seen,
+        paced.now.plus_ms(-TICK_MS),
+        "an outage does not pass because its next report is not there yet"
+    );
     let silent = paced.detector.tick(paced.now.plus_ms(120_000));
-    assert!(!shows(&silent, Symptom::LatencyHigh), "it has stopped reporting");
+    assert!(
+        !shows(&silent, Symptom::LatencyHigh),
+        "it has stopped reporting"
+    );
 }
 
 #[test]
@@ -92,8 +166,18 @@ fn steady_services_are_quiet_at_any_interval() {
     for every_s in [10, 60, 300] {
         let mut paced = Paced::new(every_s, 11);
         for report in 0..200 {
-            let reported: BTreeSet<_> = paced.report(Shape::default()).concat().into_iter().map(|a| a.symptom).collect();
-            assert!(reported.iter().all(|symptom| *symptom == Symptom::JointlyUnusual), "report {report} every {every_s} s: {reported:?}");
+            let reported: BTreeSet<_> = paced
+                .report(Shape::default())
+                .concat()
+                .into_iter()
+                .map(|a| a.symptom)
+                .collect();
+            assert!(
+                reported
+                    .iter()
+                    .all(|symptom| *symptom == Symptom::JointlyUnusual),
+                "report {report} every {every_s} s: {reported:?}"
+            );
         }
     }
 }
@@ -123,9 +207,24 @@ fn mixed_intervals_do_not_interfere() {
     for second in (0..21_600).step_by(5) {
         let now = Timestamp(START_MS + second * 1_000);
         let ill = (18_000..20_000).contains(&second);
-        let shape = if ill { Shape { cpu: 0.99, median_ms: 300.0, memory: 0.97, ..Shape::default() } } else { Shape::default() };
+        let shape = if ill {
+            Shape {
+                cpu: 0.99,
+                median_ms: 300.0,
+                memory: 0.97,
+                ..Shape::default()
+            }
+        } else {
+            Shape::default()
+        };
         if second % 10 == 0 {
-            for signal in emitter.emit(now, Shape { error_logs: 0.0, ..shape }) {
+            for signal in emitter.emit(
+                now,
+                Shape {
+                    error_logs: 0.0,
+                    ..shape
+                },
+            ) {
                 let part = part(&signal);
                 if is_due(part, second) {
                     all.observe(&signal);
@@ -136,7 +235,11 @@ fn mixed_intervals_do_not_interfere() {
         let together = all.tick(now);
         for (part, symptom) in SYMPTOMS.into_iter().enumerate() {
             let apart = shows(&alone[part].tick(now), symptom);
-            assert_eq!(shows(&together, symptom), apart, "{symptom:?} at {second} s");
+            assert_eq!(
+                shows(&together, symptom),
+                apart,
+                "{symptom:?} at {second} s"
+            );
             assert!(!apart || second >= 18_000, "{symptom:?} at {second} s");
             reported[part] += usize::from(apart);
         }
@@ -149,10 +252,26 @@ fn repeated_late_and_disordered_batches_change_nothing() {
     let (mut plain, mut fouled) = (Paced::new(60, 9), Paced::new(60, 9));
     let mut before: Vec<Signal> = Vec::new();
     for report in 0..60 {
-        let shape = if report > 50 { Shape { error_ratio: 0.3, ..Shape::default() } } else { Shape::default() };
-        let shape = Shape { error_logs: 0.0, ..shape };
+        let shape = if report > 50 {
+            Shape {
+                error_ratio: 0.3,
+                ..Shape::default()
+            }
+        } else {
+            Shape::default()
+        };
+        let shape = Shape {
+            error_logs: 0.0,
+            ..shape
+        };
         let reported = plain.report(shape);
-        let batch = fouled.emitter.emit(fouled.now, Shape { rate: shape.rate * 60_000.0 / 25_000.0, ..shape });
+        let batch = fouled.emitter.emit(
+            fouled.now,
+            Shape {
+                rate: shape.rate * 60_000.0 / 25_000.0,
+                ..shape
+            },
+        );
         for signal in batch.iter().rev().chain(&before).chain(&batch) {
             fouled.detector.observe(signal);
         }

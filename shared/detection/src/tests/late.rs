@@ -21,7 +21,8 @@ fn stamped(signal: Signal, by_ms: i64) -> Signal {
     }
 }
 
-/// Three services of which the first is watched; its metrics come `late_ms` after they were made, its clock is `ahead_ms` ahead.
+/// Three services of which the first is watched; its metrics come `late_ms` after they were made,
+/// its clock is `ahead_ms` ahead.
 struct DelayedCluster {
     detector: Detector,
     emitters: Vec<Emitter>,
@@ -33,8 +34,19 @@ struct DelayedCluster {
 
 impl DelayedCluster {
     fn new(late_ms: i64, ahead_ms: i64) -> Self {
-        let emitters = ["cart", "web", "search"].into_iter().zip(1..).map(|(name, seed)| Emitter::new(name, 2, seed)).collect();
-        Self { detector: Detector::new(DetectionSettings::default()), emitters, held: VecDeque::new(), late_ms, ahead_ms, step: 0 }
+        let emitters = ["cart", "web", "search"]
+            .into_iter()
+            .zip(1..)
+            .map(|(name, seed)| Emitter::new(name, 2, seed))
+            .collect();
+        Self {
+            detector: Detector::new(DetectionSettings::default()),
+            emitters,
+            held: VecDeque::new(),
+            late_ms,
+            ahead_ms,
+            step: 0,
+        }
     }
 
     fn now(&self) -> Timestamp {
@@ -49,7 +61,13 @@ impl DelayedCluster {
             // Every service also sends logs, which arrive on time.
             let shape = if place == 0 { cart } else { Shape::default() };
             let by_ms = if place == 0 { self.ahead_ms } else { 0 };
-            for signal in emitter.emit(now, Shape { error_logs: 3.0, ..shape }) {
+            for signal in emitter.emit(
+                now,
+                Shape {
+                    error_logs: 3.0,
+                    ..shape
+                },
+            ) {
                 match stamped(signal, by_ms) {
                     signal @ Signal::Metric(_) => metrics.push(signal),
                     signal => self.detector.observe(&signal),
@@ -58,10 +76,16 @@ impl DelayedCluster {
         }
         self.held.push_back((now.plus_ms(self.late_ms), metrics));
         for signal in events {
-            self.detector.observe(&stamped(signal.clone(), self.ahead_ms));
+            self.detector
+                .observe(&stamped(signal.clone(), self.ahead_ms));
         }
         while self.held.front().is_some_and(|(due, _)| *due <= now) {
-            for signal in self.held.pop_front().map(|(_, signals)| signals).unwrap_or_default() {
+            for signal in self
+                .held
+                .pop_front()
+                .map(|(_, signals)| signals)
+                .unwrap_or_default()
+            {
                 self.detector.observe(&signal);
             }
         }
@@ -76,22 +100,46 @@ impl DelayedCluster {
 }
 
 fn find(anomalies: &[Anomaly], symptom: Symptom) -> Option<&Anomaly> {
-    anomalies.iter().find(|a| a.service == id("cart") && a.symptom == symptom)
+    anomalies
+        .iter()
+        .find(|a| a.service == id("cart") && a.symptom == symptom)
 }
 
 #[test]
 fn onset_is_corrected_for_delay_and_clock_offset() {
-    for (late_ms, ahead_ms) in [(0, 0), (60_000, 0), (0, 15_000), (0, -15_000), (60_000, 15_000), (60_000, -15_000)] {
+    for (late_ms, ahead_ms) in [
+        (0, 0),
+        (60_000, 0),
+        (0, 15_000),
+        (0, -15_000),
+        (60_000, 15_000),
+        (60_000, -15_000),
+    ] {
         let mut cluster = DelayedCluster::new(late_ms, ahead_ms);
         cluster.warm(40);
         let began = cluster.now().plus_ms(INTERVAL_MS);
-        let slow = Shape { median_ms: 300.0, ..Shape::default() };
-        let found = (0..20).find_map(|_| find(&cluster.run(slow, &[]), Symptom::LatencyHigh).cloned());
+        let slow = Shape {
+            median_ms: 300.0,
+            ..Shape::default()
+        };
+        let found =
+            (0..20).find_map(|_| find(&cluster.run(slow, &[]), Symptom::LatencyHigh).cloned());
         let found = found.unwrap_or_else(|| panic!("late {late_ms}, ahead {ahead_ms}: not found"));
         let off_ms = found.onset.since_ms(began);
-        assert!(off_ms.abs() <= INTERVAL_MS, "late {late_ms}, ahead {ahead_ms}: dated {off_ms} ms off");
-        assert!(cluster.now().since_ms(began) <= late_ms + 4 * INTERVAL_MS, "late {late_ms}, ahead {ahead_ms}: found late");
-        assert_eq!(cluster.now().since_ms(cluster.detector.seen_until(cluster.now())), late_ms);
+        assert!(
+            off_ms.abs() <= INTERVAL_MS,
+            "late {late_ms}, ahead {ahead_ms}: dated {off_ms} ms off"
+        );
+        assert!(
+            cluster.now().since_ms(began) <= late_ms + 4 * INTERVAL_MS,
+            "late {late_ms}, ahead {ahead_ms}: found late"
+        );
+        assert_eq!(
+            cluster
+                .now()
+                .since_ms(cluster.detector.seen_until(cluster.now())),
+            late_ms
+        );
     }
 }
 
@@ -100,8 +148,18 @@ fn late_metrics_provide_readings() {
     let mut cluster = DelayedCluster::new(60_000, -12_000);
     cluster.warm(40);
     let readings = cluster.detector.readings(&id("cart"), cluster.now());
-    assert!(readings.request_rate.is_some_and(|rate| (rate - 40.0).abs() < 15.0), "{readings:?}");
-    assert!(readings.cpu_utilization.is_some_and(|cpu| (cpu - 0.35).abs() < 0.15), "{readings:?}");
+    assert!(
+        readings
+            .request_rate
+            .is_some_and(|rate| (rate - 40.0).abs() < 15.0),
+        "{readings:?}"
+    );
+    assert!(
+        readings
+            .cpu_utilization
+            .is_some_and(|cpu| (cpu - 0.35).abs() < 0.15),
+        "{readings:?}"
+    );
 }
 
 #[test]
@@ -111,7 +169,13 @@ fn late_readings_expire_when_reports_stop() {
     cluster.held.clear();
     cluster.late_ms = 3_600_000;
     cluster.warm(6);
-    assert_eq!(cluster.detector.readings(&id("cart"), cluster.now()).cpu_utilization, None);
+    assert_eq!(
+        cluster
+            .detector
+            .readings(&id("cart"), cluster.now())
+            .cpu_utilization,
+        None
+    );
 }
 
 #[test]
@@ -122,7 +186,14 @@ fn kill_is_retained_until_metrics_arrive() {
     let kill = event("cart", "OOMKilling", killed, &[]);
     let reported = cluster.run(Shape::default(), std::slice::from_ref(&kill));
     let one = find(&reported, Symptom::OomKilled).expect("told at once");
-    assert!(one.onset.since_ms(killed).abs() <= INTERVAL_MS, "dated {} ms off", one.onset.since_ms(killed));
-    let held = (1..40).take_while(|_| find(&cluster.run(Shape::default(), &[]), Symptom::OomKilled).is_some()).count() as i64 * INTERVAL_MS;
+    assert!(
+        one.onset.since_ms(killed).abs() <= INTERVAL_MS,
+        "dated {} ms off",
+        one.onset.since_ms(killed)
+    );
+    let held = (1..40)
+        .take_while(|_| find(&cluster.run(Shape::default(), &[]), Symptom::OomKilled).is_some())
+        .count() as i64
+        * INTERVAL_MS;
     assert!((80_000..=100_000).contains(&held), "held for {held} ms");
 }

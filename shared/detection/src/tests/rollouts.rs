@@ -12,7 +12,8 @@ fn at(second: i64) -> Timestamp {
     Timestamp(START_MS + second * 1_000)
 }
 
-/// Simulates pods that report every 20 seconds while they live. Returns the seconds at which rollouts were detected.
+/// Simulates pods that report every 20 seconds while they live. Returns the seconds at which
+/// rollouts were detected.
 fn rollouts(pods: &[(&str, std::ops::Range<i64>)]) -> Vec<i64> {
     let mut detector = Detector::new(DetectionSettings::default());
     for second in (0..2_000).step_by(20) {
@@ -21,36 +22,96 @@ fn rollouts(pods: &[(&str, std::ops::Range<i64>)]) -> Vec<i64> {
         }
     }
     let changes = detector.changes(at(0));
-    assert!(changes.iter().all(|c| c.kind == ChangeKind::Deployment && c.service == id("cart")));
-    changes.into_iter().map(|c| c.at.since_ms(at(0)) / 1_000).collect()
+    assert!(
+        changes
+            .iter()
+            .all(|c| c.kind == ChangeKind::Deployment && c.service == id("cart"))
+    );
+    changes
+        .into_iter()
+        .map(|c| c.at.since_ms(at(0)) / 1_000)
+        .collect()
 }
 
 #[test]
 fn a_pod_of_another_template_is_a_rollout() {
-    let (old, same, new) = ("cart-7d4b9c6f5-x2x9k", "cart-7d4b9c6f5-9kdzm", "cart-5c8d4f7b9-h4tqs");
+    let (old, same, new) = (
+        "cart-7d4b9c6f5-x2x9k",
+        "cart-7d4b9c6f5-9kdzm",
+        "cart-5c8d4f7b9-h4tqs",
+    );
     assert_eq!(rollouts(&[(old, 0..600), (new, 600..2_000)]), [600]);
-    assert_eq!(rollouts(&[(old, 0..700), (new, 600..1_000), (same, 1_000..2_000)]), [600, 1_000], "and back");
-    assert_eq!(rollouts(&[(old, 0..600), (same, 600..2_000)]), NONE, "a pod that was moved");
-    assert_eq!(rollouts(&[(old, 0..600), (same, 900..2_000)]), NONE, "an outage");
-    assert_eq!(rollouts(&[(old, 0..2_000), (new, 20..2_000)]), NONE, "both were there before Picket was");
-    assert_eq!(rollouts(&[(old, 0..2_000), (new, 600..2_000), (same, 900..2_000)]), [600], "two revisions side by side");
-    assert_eq!(rollouts(&[("cart-0", 0..600), ("cart-1", 600..2_000)]), NONE, "names of StatefulSets say nothing");
+    assert_eq!(
+        rollouts(&[(old, 0..700), (new, 600..1_000), (same, 1_000..2_000)]),
+        [600, 1_000],
+        "and back"
+    );
+    assert_eq!(
+        rollouts(&[(old, 0..600), (same, 600..2_000)]),
+        NONE,
+        "a pod that was moved"
+    );
+    assert_eq!(
+        rollouts(&[(old, 0..600), (same, 900..2_000)]),
+        NONE,
+        "an outage"
+    );
+    assert_eq!(
+        rollouts(&[(old, 0..2_000), (new, 20..2_000)]),
+        NONE,
+        "both were there before Picket was"
+    );
+    assert_eq!(
+        rollouts(&[(old, 0..2_000), (new, 600..2_000), (same, 900..2_000)]),
+        [600],
+        "two revisions side by side"
+    );
+    assert_eq!(
+        rollouts(&[("cart-0", 0..600), ("cart-1", 600..2_000)]),
+        NONE,
+        "names of StatefulSets say nothing"
+    );
 }
 
 #[test]
 fn detects_rollout_from_replica_set_event() {
     let mut detector = Detector::new(DetectionSettings::default());
     let scaled = |body: &str, second: i64| {
-        let Signal::Log(mut log) = event("cart", "ScalingReplicaSet", at(second), &[]) else { unreachable!() };
+        let Signal::Log(mut log) = event("cart", "ScalingReplicaSet", at(second), &[]) else {
+            unreachable!()
+        };
         log.body = body.to_owned();
         Signal::Log(log)
     };
     for second in (0..400).step_by(20) {
-        detector.observe(&gauge("cart", "cart-7d4b9c6f5-x2x9k", "container.cpu.usage", at(second), 0.1));
+        detector.observe(&gauge(
+            "cart",
+            "cart-7d4b9c6f5-x2x9k",
+            "container.cpu.usage",
+            at(second),
+            0.1,
+        ));
     }
-    detector.observe(&scaled("Scaled up replica set cart-7d4b9c6f5 from 1 to 2", 400));
-    detector.observe(&scaled("Scaled up replica set cart-5c8d4f7b9 from 0 to 1", 410));
-    detector.observe(&gauge("cart", "cart-5c8d4f7b9-h4tqs", "container.cpu.usage", at(420), 0.1));
-    let rollouts: Vec<_> = detector.changes(at(0)).into_iter().filter(|c| c.kind == ChangeKind::Deployment).map(|c| c.at).collect();
+    detector.observe(&scaled(
+        "Scaled up replica set cart-7d4b9c6f5 from 1 to 2",
+        400,
+    ));
+    detector.observe(&scaled(
+        "Scaled up replica set cart-5c8d4f7b9 from 0 to 1",
+        410,
+    ));
+    detector.observe(&gauge(
+        "cart",
+        "cart-5c8d4f7b9-h4tqs",
+        "container.cpu.usage",
+        at(420),
+        0.1,
+    ));
+    let rollouts: Vec<_> = detector
+        .changes(at(0))
+        .into_iter()
+        .filter(|c| c.kind == ChangeKind::Deployment)
+        .map(|c| c.at)
+        .collect();
     assert_eq!(rollouts, [at(410)]);
 }

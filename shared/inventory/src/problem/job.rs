@@ -16,58 +16,150 @@ const RECENT_FAILURE_MS: i64 = 24 * 60 * 60_000;
 const FAILURES_MIN: u32 = 2;
 
 /// Returns the problem of a Job. For a CronJob, its newest Job decides.
-pub fn problem(workload: &Subject, group: &Group<'_>, inventory: &Inventory, warnings: &Warnings<'_>, now: Timestamp) -> Option<Problem> {
+pub fn problem(
+    workload: &Subject,
+    group: &Group<'_>,
+    inventory: &Inventory,
+    warnings: &Warnings<'_>,
+    now: Timestamp,
+) -> Option<Problem> {
     let (key, job) = newest(workload, inventory)?;
-    let own: Vec<&Pod> = group.pods.iter().copied().filter(|pod| pod.owner.as_ref().is_some_and(|owner| owner.name == key.1)).collect();
+    let own: Vec<&Pod> = group
+        .pods
+        .iter()
+        .copied()
+        .filter(|pod| pod.owner.as_ref().is_some_and(|owner| owner.name == key.1))
+        .collect();
     let found = |reason, impact, summary: &str, next_step, since, log| {
-        Some(Problem { log, ..Problem::new(workload.clone(), reason, impact, sentence(summary), next_step, since) })
+        Some(Problem {
+            log,
+            ..Problem::new(
+                workload.clone(),
+                reason,
+                impact,
+                sentence(summary),
+                next_step,
+                since,
+            )
+        })
     };
     let has_given_up = job.given_up.holds == Some(true);
     if job.complete.holds == Some(true) || (job.succeeded > 0 && !has_given_up) {
         return None;
     }
     if has_given_up || job.failed >= FAILURES_MIN {
-        let since = if has_given_up { job.given_up.since } else { Some(job.created) }.unwrap_or(job.created);
-        if now.since_ms(since) > RECENT_FAILURE_MS || has_succeeded_after(workload, inventory, since) {
+        let since = if has_given_up {
+            job.given_up.since
+        } else {
+            Some(job.created)
+        }
+        .unwrap_or(job.created);
+        if now.since_ms(since) > RECENT_FAILURE_MS
+            || has_succeeded_after(workload, inventory, since)
+        {
             return None;
         }
-        let (how, log) = last_failure(&workload.namespace, &own).unwrap_or((job.given_up.message.clone(), None));
-        let state = if has_given_up { "gave up" } else { "keeps failing" };
-        let what = with_reason(format!("Job {} {state} after {} failed pods", key.1, job.failed.max(1)), &how);
-        let next = format!("Check its logs: kubectl -n {} logs job/{}", workload.namespace, key.1);
-        let impact = if has_given_up { Impact::Down } else { Impact::Degraded };
+        let (how, log) =
+            last_failure(&workload.namespace, &own).unwrap_or((job.given_up.message.clone(), None));
+        let state = if has_given_up {
+            "gave up"
+        } else {
+            "keeps failing"
+        };
+        let what = with_reason(
+            format!(
+                "Job {} {state} after {} failed pods",
+                key.1,
+                job.failed.max(1)
+            ),
+            &how,
+        );
+        let next = format!(
+            "Check its logs: kubectl -n {} logs job/{}",
+            workload.namespace, key.1
+        );
+        let impact = if has_given_up {
+            Impact::Down
+        } else {
+            Impact::Degraded
+        };
         return found(Reason::JobFailed, impact, &what, next, since, log);
     }
-    let context = PodContext { inventory, warnings, namespace: &workload.namespace, has_enough_pods: false, now };
-    let stuck =
-        own.iter().filter(|pod| !pod.is_finished()).filter_map(|pod| check_pod(pod, &context)).min_by_key(|finding| finding.reason)?;
-    let next = format!("See its events: kubectl -n {} describe pod {}", workload.namespace, stuck.pod.name);
-    found(stuck.reason, Impact::Down, &format!("Job {}: {}", key.1, stuck.what), next, stuck.since, None)
+    let context = PodContext {
+        inventory,
+        warnings,
+        namespace: &workload.namespace,
+        has_enough_pods: false,
+        now,
+    };
+    let stuck = own
+        .iter()
+        .filter(|pod| !pod.is_finished())
+        .filter_map(|pod| check_pod(pod, &context))
+        .min_by_key(|finding| finding.reason)?;
+    let next = format!(
+        "See its events: kubectl -n {} describe pod {}",
+        workload.namespace, stuck.pod.name
+    );
+    found(
+        stuck.reason,
+        Impact::Down,
+        &format!("Job {}: {}", key.1, stuck.what),
+        next,
+        stuck.since,
+        None,
+    )
 }
 
 fn newest<'a>(workload: &Subject, inventory: &'a Inventory) -> Option<(&'a Key, &'a Job)> {
     if workload.kind == Kind::Job.as_str() {
         return inventory.jobs.get_key_value(&workload.key());
     }
-    let is_own =
-        |(key, job): &(&Key, &Job)| key.0 == workload.namespace && job.owner.as_ref().is_some_and(|owner| owner.name == workload.name);
-    inventory.jobs.iter().filter(is_own).max_by_key(|(_, job)| job.created)
+    let is_own = |(key, job): &(&Key, &Job)| {
+        key.0 == workload.namespace
+            && job
+                .owner
+                .as_ref()
+                .is_some_and(|owner| owner.name == workload.name)
+    };
+    inventory
+        .jobs
+        .iter()
+        .filter(is_own)
+        .max_by_key(|(_, job)| job.created)
 }
 
 fn has_succeeded_after(workload: &Subject, inventory: &Inventory, since: Timestamp) -> bool {
-    let cron_job = inventory.cron_jobs.get(&workload.key()).filter(|_| workload.kind == Kind::CronJob.as_str());
-    cron_job.is_some_and(|cron_job| cron_job.suspended || cron_job.last_success.is_some_and(|success| success > since))
+    let cron_job = inventory
+        .cron_jobs
+        .get(&workload.key())
+        .filter(|_| workload.kind == Kind::CronJob.as_str());
+    cron_job.is_some_and(|cron_job| {
+        cron_job.suspended || cron_job.last_success.is_some_and(|success| success > since)
+    })
 }
 
 fn last_failure(namespace: &str, pods: &[&Pod]) -> Option<(String, Option<ContainerLog>)> {
     let failures = pods.iter().flat_map(|pod| {
-        pod.containers.iter().filter_map(move |container| match &container.state {
-            State::Terminated(ended) if ended.exit_code != 0 => Some((ended, pod, container)),
-            _ => None,
-        })
+        pod.containers
+            .iter()
+            .filter_map(move |container| match &container.state {
+                State::Terminated(ended) if ended.exit_code != 0 => Some((ended, pod, container)),
+                _ => None,
+            })
     });
     let (ended, pod, container) = failures.max_by_key(|(ended, ..)| ended.at)?;
-    let how = with_reason(format!("container {} ended with exit code {}", container.name, ended.exit_code), &ended.message);
-    let log = ContainerLog { namespace: namespace.to_owned(), pod: pod.name.clone(), container: container.name.clone() };
+    let how = with_reason(
+        format!(
+            "container {} ended with exit code {}",
+            container.name, ended.exit_code
+        ),
+        &ended.message,
+    );
+    let log = ContainerLog {
+        namespace: namespace.to_owned(),
+        pod: pod.name.clone(),
+        container: container.name.clone(),
+    };
     Some((how, Some(log)))
 }

@@ -17,26 +17,50 @@ pub fn all(inventory: &Inventory, now: Timestamp) -> Vec<Problem> {
     let warnings = Warnings::of(inventory, now);
     let mut of_workloads: BTreeMap<Subject, Problem> = BTreeMap::new();
     for (subject, group) in inventory.groups() {
-        let runs_to_its_end = [Kind::Job, Kind::CronJob].iter().any(|kind| kind.as_str() == subject.kind);
-        let problem = if runs_to_its_end { job::problem } else { workload::problem };
+        let runs_to_its_end = [Kind::Job, Kind::CronJob]
+            .iter()
+            .any(|kind| kind.as_str() == subject.kind);
+        let problem = if runs_to_its_end {
+            job::problem
+        } else {
+            workload::problem
+        };
         if let Some(mut found) = problem(&subject, &group, inventory, &warnings, now) {
-            let changes = group.config().map(|config| config_before(inventory, &subject.namespace, config, found.since));
-            found.evidence.extend(changes.into_iter().flatten().map(|change| workload::sentence(&change)));
+            let changes = group
+                .config()
+                .map(|config| config_before(inventory, &subject.namespace, config, found.since));
+            found.evidence.extend(
+                changes
+                    .into_iter()
+                    .flatten()
+                    .map(|change| workload::sentence(&change)),
+            );
             of_workloads.insert(subject, found);
         }
     }
-    for symptom in service::without_endpoints(inventory, now).into_iter().chain(service::autoscalers(inventory, now)) {
+    for symptom in service::without_endpoints(inventory, now)
+        .into_iter()
+        .chain(service::autoscalers(inventory, now))
+    {
         explain(symptom, &mut of_workloads);
     }
-    let mut problems: Vec<Problem> = node::problems(inventory).map(|node| with_affected(node, &mut of_workloads)).collect();
+    let mut problems: Vec<Problem> = node::problems(inventory)
+        .map(|node| with_affected(node, &mut of_workloads))
+        .collect();
     let waits_for_volume = |namespace: &str| {
-        let mut found = of_workloads.values().filter(|problem| problem.workload.namespace == namespace);
+        let mut found = of_workloads
+            .values()
+            .filter(|problem| problem.workload.namespace == namespace);
         found.any(|problem| problem.reason == Reason::UnboundVolume)
     };
-    problems.extend(volume::problems(inventory, &warnings).filter(|claim| !waits_for_volume(&claim.workload.namespace)));
+    problems.extend(
+        volume::problems(inventory, &warnings)
+            .filter(|claim| !waits_for_volume(&claim.workload.namespace)),
+    );
     problems.extend(certificate::problems(inventory, now));
     problems.extend(of_workloads.into_values());
-    problems.sort_by(|a, b| (a.impact, a.since, &a.workload).cmp(&(b.impact, b.since, &b.workload)));
+    problems
+        .sort_by(|a, b| (a.impact, a.since, &a.workload).cmp(&(b.impact, b.since, &b.workload)));
     problems
 }
 
@@ -61,13 +85,33 @@ fn with_affected(mut node: Problem, problems: &mut BTreeMap<Subject, Problem>) -
         return node;
     }
     let comes_from_it = |problem: &Problem| problem.node.as_ref() == Some(&node.workload.name);
-    let affected: Vec<Problem> = problems.extract_if(.., |_, problem| comes_from_it(problem)).map(|(_, problem)| problem).collect();
-    node.impact = affected.iter().map(|problem| problem.impact).chain([node.impact]).min().unwrap_or(node.impact);
-    let named: Vec<_> = affected.iter().take(NAMED_MAX).map(|problem| problem.workload.to_string()).collect();
+    let affected: Vec<Problem> = problems
+        .extract_if(.., |_, problem| comes_from_it(problem))
+        .map(|(_, problem)| problem)
+        .collect();
+    node.impact = affected
+        .iter()
+        .map(|problem| problem.impact)
+        .chain([node.impact])
+        .min()
+        .unwrap_or(node.impact);
+    let named: Vec<_> = affected
+        .iter()
+        .take(NAMED_MAX)
+        .map(|problem| problem.workload.to_string())
+        .collect();
     if !named.is_empty() {
         let more = affected.len() - named.len();
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        node.evidence.push(format!("It takes down {}: {}{more}", counted(affected.len(), "workload"), named.join(", ")));
+        let more = if more > 0 {
+            format!(" and {more} more")
+        } else {
+            String::new()
+        };
+        node.evidence.push(format!(
+            "It takes down {}: {}{more}",
+            counted(affected.len(), "workload"),
+            named.join(", ")
+        ));
     }
     node
 }

@@ -44,8 +44,25 @@ pub struct Problem {
 }
 
 impl Problem {
-    fn new(workload: Subject, reason: Reason, impact: Impact, summary: String, next_step: String, since: Timestamp) -> Self {
-        Self { workload, reason, impact, summary, evidence: Vec::new(), next_step, since, log: None, node: None }
+    fn new(
+        workload: Subject,
+        reason: Reason,
+        impact: Impact,
+        summary: String,
+        next_step: String,
+        since: Timestamp,
+    ) -> Self {
+        Self {
+            workload,
+            reason,
+            impact,
+            summary,
+            evidence: Vec::new(),
+            next_step,
+            since,
+            log: None,
+            node: None,
+        }
     }
 }
 
@@ -182,7 +199,11 @@ impl Serialize for Reason {
 #[must_use]
 pub fn one_line(message: &str) -> String {
     const CHARACTERS_MAX: usize = 240;
-    let line = message.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
+    let line = message
+        .lines()
+        .map(str::trim)
+        .find(|line| !line.is_empty())
+        .unwrap_or_default();
     let clean = line.chars().map(|c| if c.is_control() { ' ' } else { c });
     let mut cut: String = clean.take(CHARACTERS_MAX + 1).collect();
     if cut.chars().count() > CHARACTERS_MAX {
@@ -195,10 +216,18 @@ pub fn one_line(message: &str) -> String {
 /// Returns `what: why`, or only `what` if there is no reason.
 fn with_reason(what: String, why: &str) -> String {
     let why = one_line(why);
-    if why.is_empty() { what } else { format!("{what}: {why}") }
+    if why.is_empty() {
+        what
+    } else {
+        format!("{what}: {why}")
+    }
 }
 
 /// Formats a number with its noun: `1 restart`, `3 restarts`.
 fn counted(count: usize, one: &str) -> String {
-    if count == 1 { format!("1 {one}") } else { format!("{count} {one}s") }
+    if count == 1 {
+        format!("1 {one}")
+    } else {
+        format!("{count} {one}s")
+    }
 }

@@ -50,11 +50,24 @@ pub struct PodContext<'a> {
 
 /// Returns the problem of a pod. `None` if it works, or starts or ends normally.
 pub fn check_pod<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
-    let found = |reason, container, what: String, since| Some(PodProblem { reason, pod, container, what, since });
+    let found = |reason, container, what: String, since| {
+        Some(PodProblem {
+            reason,
+            pod,
+            container,
+            what,
+            since,
+        })
+    };
     let age_ms = |since: Timestamp| context.now.since_ms(since);
     if let Some(deletion_deadline) = pod.deletion_deadline {
         return if age_ms(deletion_deadline) > TERMINATION_MS {
-            found(Reason::Terminating, None, "deleted, and still there after its grace period".into(), deletion_deadline)
+            found(
+                Reason::Terminating,
+                None,
+                "deleted, and still there after its grace period".into(),
+                deletion_deadline,
+            )
         } else {
             None
         };
@@ -64,7 +77,10 @@ pub fn check_pod<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProble
         "Failed" => return failed(pod).filter(|finding| age_ms(finding.since) < EXPIRY_MS),
         _ => {}
     }
-    if let Some(node) = context.inventory.nodes.get(&(String::new(), pod.node.clone()))
+    if let Some(node) = context
+        .inventory
+        .nodes
+        .get(&(String::new(), pod.node.clone()))
         && node.ready.holds != Some(true)
         && pod.ready.holds != Some(true)
     {
@@ -77,9 +93,18 @@ pub fn check_pod<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProble
     }
     if pod.scheduled.holds == Some(false) {
         let since = pod.scheduled.since.unwrap_or(pod.created);
-        return if age_ms(since) < SCHEDULING_MS { None } else { unscheduled(pod, context, since) };
+        return if age_ms(since) < SCHEDULING_MS {
+            None
+        } else {
+            unscheduled(pod, context, since)
+        };
     }
-    if let Some(finding) = pod.containers.iter().filter_map(|container| of_container(pod, container, context)).min_by_key(|t| t.reason) {
+    if let Some(finding) = pod
+        .containers
+        .iter()
+        .filter_map(|container| of_container(pod, container, context))
+        .min_by_key(|t| t.reason)
+    {
         return Some(finding);
     }
     if pod.is_ready() {
@@ -92,20 +117,42 @@ fn failed(pod: &Pod) -> Option<PodProblem<'_>> {
     let since = pod.ready.since.unwrap_or(pod.created);
     if pod.reason == "Evicted" {
         let what = with_reason("evicted".into(), &pod.message);
-        return Some(PodProblem { reason: Reason::Evicted, pod, container: None, what, since });
+        return Some(PodProblem {
+            reason: Reason::Evicted,
+            pod,
+            container: None,
+            what,
+            since,
+        });
     }
     let ended = |container: &'_ Container| match &container.state {
         State::Terminated(ended) if ended.exit_code != 0 => Some(ended.clone()),
         _ => None,
     };
-    let (container, how) = pod.containers.iter().find_map(|container| Some((container, ended(container)?)))?;
+    let (container, how) = pod
+        .containers
+        .iter()
+        .find_map(|container| Some((container, ended(container)?)))?;
     let (reason, what) = crashed(container, &how);
-    Some(PodProblem { reason, pod, container: Some(container), what, since: how.at.unwrap_or(since) })
+    Some(PodProblem {
+        reason,
+        pod,
+        container: Some(container),
+        what,
+        since: how.at.unwrap_or(since),
+    })
 }
 
-fn unscheduled<'a>(pod: &'a Pod, context: &PodContext<'_>, since: Timestamp) -> Option<PodProblem<'a>> {
+fn unscheduled<'a>(
+    pod: &'a Pod,
+    context: &PodContext<'_>,
+    since: Timestamp,
+) -> Option<PodProblem<'a>> {
     let unbound = pod.claims.iter().find(|claim| {
-        let claim = context.inventory.claims.get(&(context.namespace.to_owned(), (*claim).clone()));
+        let claim = context
+            .inventory
+            .claims
+            .get(&(context.namespace.to_owned(), (*claim).clone()));
         claim.is_some_and(|claim| claim.phase != "Bound")
     });
     let (reason, what) = match unbound {
@@ -114,25 +161,60 @@ fn unscheduled<'a>(pod: &'a Pod, context: &PodContext<'_>, since: Timestamp) -> 
             let why = context
                 .warnings
                 .about("PersistentVolumeClaim", &key, &[])
-                .map_or(pod.scheduled.message.as_str(), |event| event.message.as_str());
-            (Reason::UnboundVolume, with_reason(format!("PersistentVolumeClaim {claim} has no volume"), why))
+                .map_or(pod.scheduled.message.as_str(), |event| {
+                    event.message.as_str()
+                });
+            (
+                Reason::UnboundVolume,
+                with_reason(format!("PersistentVolumeClaim {claim} has no volume"), why),
+            )
         }
-        None => (Reason::FailedScheduling, with_reason("no node fits".into(), &pod.scheduled.message)),
+        None => (
+            Reason::FailedScheduling,
+            with_reason("no node fits".into(), &pod.scheduled.message),
+        ),
     };
-    Some(PodProblem { reason, pod, container: None, what, since })
+    Some(PodProblem {
+        reason,
+        pod,
+        container: None,
+        what,
+        since,
+    })
 }
 
-fn of_container<'a>(pod: &'a Pod, container: &'a Container, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
-    let found = |reason, what, since| Some(PodProblem { reason, pod, container: Some(container), what, since });
+fn of_container<'a>(
+    pod: &'a Pod,
+    container: &'a Container,
+    context: &PodContext<'_>,
+) -> Option<PodProblem<'a>> {
+    let found = |reason, what, since| {
+        Some(PodProblem {
+            reason,
+            pod,
+            container: Some(container),
+            what,
+            since,
+        })
+    };
     let since = pod.ready.since.unwrap_or(pod.created);
-    let is_recent = |ended: &Terminated, within_ms| ended.at.is_some_and(|at| context.now.since_ms(at) < within_ms);
+    let is_recent = |ended: &Terminated, within_ms| {
+        ended
+            .at
+            .is_some_and(|at| context.now.since_ms(at) < within_ms)
+    };
     let last = container.last.as_ref();
     if let State::Waiting { reason, message } = &container.state {
         match reason.as_str() {
             "" | "ContainerCreating" | "PodInitializing" => {}
             "CrashLoopBackOff" => {
                 let (reason, what) = last.map_or_else(
-                    || (Reason::CrashLoop, format!("container {} keeps exiting", container.name)),
+                    || {
+                        (
+                            Reason::CrashLoop,
+                            format!("container {} keeps exiting", container.name),
+                        )
+                    },
                     |last| crashed(container, last),
                 );
                 return found(reason, what, since);
@@ -144,12 +226,22 @@ fn of_container<'a>(pod: &'a Pod, container: &'a Container, context: &PodContext
             | "ImageInspectError"
             | "RegistryUnavailable"
             | "SignatureValidationFailed" => {
-                return found(Reason::ImagePull, with_reason(format!("image {} cannot be pulled", container.image), message), since);
+                return found(
+                    Reason::ImagePull,
+                    with_reason(
+                        format!("image {} cannot be pulled", container.image),
+                        message,
+                    ),
+                    since,
+                );
             }
             _ => {
                 return found(
                     Reason::CannotStart,
-                    with_reason(format!("container {} cannot start ({reason})", container.name), message),
+                    with_reason(
+                        format!("container {} cannot start ({reason})", container.name),
+                        message,
+                    ),
                     since,
                 );
             }
@@ -163,28 +255,48 @@ fn of_container<'a>(pod: &'a Pod, container: &'a Container, context: &PodContext
     let loops = container.restarts >= CRASHES_MIN && is_recent(last, RECENT_CRASH_MS) && !is_over;
     if loops || (last.reason == "OOMKilled" && is_recent(last, EXPIRY_MS)) {
         let (reason, what) = crashed(container, last);
-        return found(reason, what, if pod.is_ready() { last.at.unwrap_or(since) } else { since });
+        return found(
+            reason,
+            what,
+            if pod.is_ready() {
+                last.at.unwrap_or(since)
+            } else {
+                since
+            },
+        );
     }
     None
 }
 
 /// Describes why a container ended and how often.
 fn crashed(container: &Container, last: &Terminated) -> (Reason, String) {
-    let Container { name, memory_limit, .. } = container;
-    let times = if container.restarts == 0 { String::new() } else { format!(" ({})", counted(container.restarts as usize, "restart")) };
+    let Container {
+        name, memory_limit, ..
+    } = container;
+    let times = if container.restarts == 0 {
+        String::new()
+    } else {
+        format!(" ({})", counted(container.restarts as usize, "restart"))
+    };
     if last.reason == "OOMKilled" {
         let limit = if memory_limit.is_empty() {
             "memory than was available".to_owned()
         } else {
             format!("than its memory limit of {memory_limit}")
         };
-        return (Reason::OutOfMemory, format!("container {name} used more {limit} and was killed{times}"));
+        return (
+            Reason::OutOfMemory,
+            format!("container {name} used more {limit} and was killed{times}"),
+        );
     }
     let how = match last.exit_code {
         0 => "exits with code 0, although it should keep running".to_owned(),
         code => format!("ends with exit code {code}{}", meaning(code)),
     };
-    (Reason::CrashLoop, with_reason(format!("container {name} {how}{times}"), &last.message))
+    (
+        Reason::CrashLoop,
+        with_reason(format!("container {name} {how}{times}"), &last.message),
+    )
 }
 
 /// Returns what shells and the kernel mean by an exit code.
@@ -202,18 +314,36 @@ const fn meaning(exit_code: i64) -> &'static str {
 
 fn not_ready<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
     let key = (context.namespace.to_owned(), pod.name.clone());
-    let found = |reason, container, what, since| Some(PodProblem { reason, pod, container, what, since });
+    let found = |reason, container, what, since| {
+        Some(PodProblem {
+            reason,
+            pod,
+            container,
+            what,
+            since,
+        })
+    };
     let since = pod.ready.since.unwrap_or(pod.created);
     let age_ms = context.now.since_ms(since);
-    let started = pod.containers.iter().filter_map(|container| match container.state {
-        State::Running { since } => since,
-        _ => None,
-    });
+    let started = pod
+        .containers
+        .iter()
+        .filter_map(|container| match container.state {
+            State::Running { since } => since,
+            _ => None,
+        });
     let Some(started) = started.max() else {
         let warning = context.warnings.about("Pod", &key, &[]);
-        let what = format!("not started after {}", counted((age_ms / 60_000).max(1) as usize, "minute"));
+        let what = format!(
+            "not started after {}",
+            counted((age_ms / 60_000).max(1) as usize, "minute")
+        );
         let why = warning.map_or("", |warning| warning.message.as_str());
-        return if age_ms < SETUP_MS { None } else { found(Reason::FailedSetup, None, with_reason(what, why), since) };
+        return if age_ms < SETUP_MS {
+            None
+        } else {
+            found(Reason::FailedSetup, None, with_reason(what, why), since)
+        };
     };
     // If the readiness changed some time after the containers started, the pod was ready before and
     // has lost its readiness.
@@ -225,8 +355,22 @@ fn not_ready<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a
     if age_ms < grace_ms {
         return None;
     }
-    let container = pod.containers.iter().find(|container| !container.is_init && !container.ready);
+    let container = pod
+        .containers
+        .iter()
+        .find(|container| !container.is_init && !container.ready);
     let name = container.map_or("", |container| container.name.as_str());
-    let why = context.warnings.about("Pod", &key, &["Unhealthy", "ProbeWarning"]).map_or("", |warning| warning.message.as_str());
-    found(Reason::Unhealthy, container, with_reason(format!("container {name} is running but not ready"), &one_line(why)), since)
+    let why = context
+        .warnings
+        .about("Pod", &key, &["Unhealthy", "ProbeWarning"])
+        .map_or("", |warning| warning.message.as_str());
+    found(
+        Reason::Unhealthy,
+        container,
+        with_reason(
+            format!("container {name} is running but not ready"),
+            &one_line(why),
+        ),
+        since,
+    )
 }

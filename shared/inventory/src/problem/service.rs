@@ -27,61 +27,143 @@ pub fn without_endpoints(inventory: &Inventory, now: Timestamp) -> Vec<Symptom> 
     if !inventory.has_read(Kind::EndpointSlice) || !inventory.has_read(Kind::Pod) {
         return Vec::new();
     }
-    let mut slices: std::collections::HashMap<(&str, &str), (u32, Vec<&str>)> = std::collections::HashMap::new();
+    let mut slices: std::collections::HashMap<(&str, &str), (u32, Vec<&str>)> =
+        std::collections::HashMap::new();
     for ((namespace, _), slice) in &inventory.slices {
         let entry = slices.entry((namespace, &slice.service)).or_default();
         entry.0 += slice.ready;
         entry.1.extend(slice.pods.iter().map(String::as_str));
     }
-    let empty = inventory.services.iter().filter(|(_, service)| !service.selector.is_empty()).filter_map(|(key, service)| {
-        let (ready, pods) = slices.get(&(key.0.as_str(), key.1.as_str())).cloned().unwrap_or_default();
-        (ready == 0).then_some((key, service, pods))
-    });
-    empty.map(|(key, service, pods)| symptom(inventory, key, service, &pods, now)).collect()
+    let empty = inventory
+        .services
+        .iter()
+        .filter(|(_, service)| !service.selector.is_empty())
+        .filter_map(|(key, service)| {
+            let (ready, pods) = slices
+                .get(&(key.0.as_str(), key.1.as_str()))
+                .cloned()
+                .unwrap_or_default();
+            (ready == 0).then_some((key, service, pods))
+        });
+    empty
+        .map(|(key, service, pods)| symptom(inventory, key, service, &pods, now))
+        .collect()
 }
 
-fn symptom(inventory: &Inventory, key: &Key, service: &Service, pods: &[&str], now: Timestamp) -> Symptom {
-    let behind = pods.iter().filter_map(|pod| inventory.pods.get(&(key.0.clone(), (*pod).to_owned())));
-    let mut of: Vec<Subject> = behind.map(|pod| inventory.workload_of(&key.0, pod)).collect();
+fn symptom(
+    inventory: &Inventory,
+    key: &Key,
+    service: &Service,
+    pods: &[&str],
+    now: Timestamp,
+) -> Symptom {
+    let behind = pods
+        .iter()
+        .filter_map(|pod| inventory.pods.get(&(key.0.clone(), (*pod).to_owned())));
+    let mut of: Vec<Subject> = behind
+        .map(|pod| inventory.workload_of(&key.0, pod))
+        .collect();
     for (kind, controllers) in inventory.controllers() {
         let selected = controllers
             .range((key.0.clone(), String::new())..)
             .take_while(|(at, _)| at.0 == key.0)
-            .filter(|(_, controller)| service.selector.iter().all(|(name, value)| controller.template_labels.get(name) == Some(value)));
+            .filter(|(_, controller)| {
+                service
+                    .selector
+                    .iter()
+                    .all(|(name, value)| controller.template_labels.get(name) == Some(value))
+            });
         of.extend(selected.map(|(at, _)| Subject::new(kind.as_str(), at)));
     }
     of.sort();
     of.dedup();
     let named = Subject::new(Kind::Service.as_str(), key);
-    let selector: Vec<_> = service.selector.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    let selector: Vec<_> = service
+        .selector
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"))
+        .collect();
     let alone = (of.is_empty() && now.since_ms(service.created) > SETTLING_MS).then(|| {
-        let what = format!("No pod has the labels that the Service selects ({})", selector.join(", "));
-        let next_step =
-            format!("Correct the selector, or delete the Service if nothing needs it: kubectl get {} -o yaml", named.for_kubectl());
-        Problem::new(named, Reason::NoEndpoints, Impact::AtRisk, what, next_step, service.created)
+        let what = format!(
+            "No pod has the labels that the Service selects ({})",
+            selector.join(", ")
+        );
+        let next_step = format!(
+            "Correct the selector, or delete the Service if nothing needs it: kubectl get {} -o \
+             yaml",
+            named.for_kubectl()
+        );
+        Problem::new(
+            named,
+            Reason::NoEndpoints,
+            Impact::AtRisk,
+            what,
+            next_step,
+            service.created,
+        )
     });
-    Symptom { of, evidence: format!("Service {} has no ready pod", key.1), alone }
+    Symptom {
+        of,
+        evidence: format!("Service {} has no ready pod", key.1),
+        alone,
+    }
 }
 
 /// Returns the autoscalers that need more pods than their maximum, or that cannot read their
 /// metrics.
 pub fn autoscalers(inventory: &Inventory, now: Timestamp) -> Vec<Symptom> {
-    let found = inventory.autoscalers.iter().filter_map(|(key, autoscaler)| {
-        let workload = Subject { namespace: key.0.clone(), kind: autoscaler.target_kind.clone(), name: autoscaler.target.clone() };
-        let (limited, active) = (&autoscaler.limited, &autoscaler.active);
-        let (reason, what, next, since) = if active.holds == Some(false) && active.reason != "ScalingDisabled" {
-            let what = with_reason(format!("HorizontalPodAutoscaler {} cannot read its metrics", key.1), &active.message);
-            (Reason::AutoscalerBlind, what, "Check metrics-server or the metrics adapter", active.since)
-        } else if limited.holds == Some(true) && autoscaler.current >= autoscaler.max {
-            let what = format!("HorizontalPodAutoscaler {} has reached its maximum of {} pods and wants more", key.1, autoscaler.max);
-            (Reason::AutoscalerAtMaximum, what, "Raise maxReplicas, or look for what causes the load", limited.since)
-        } else {
-            return None;
-        };
-        let since = since.filter(|since| now.since_ms(*since) > SETTLING_MS)?;
-        let next_step = format!("{next}: kubectl -n {} describe hpa {}", key.0, key.1);
-        let alone = Problem::new(workload.clone(), reason, Impact::AtRisk, what.clone(), next_step, since);
-        Some(Symptom { of: vec![workload], evidence: what, alone: Some(alone) })
-    });
+    let found = inventory
+        .autoscalers
+        .iter()
+        .filter_map(|(key, autoscaler)| {
+            let workload = Subject {
+                namespace: key.0.clone(),
+                kind: autoscaler.target_kind.clone(),
+                name: autoscaler.target.clone(),
+            };
+            let (limited, active) = (&autoscaler.limited, &autoscaler.active);
+            let (reason, what, next, since) = if active.holds == Some(false)
+                && active.reason != "ScalingDisabled"
+            {
+                let what = with_reason(
+                    format!("HorizontalPodAutoscaler {} cannot read its metrics", key.1),
+                    &active.message,
+                );
+                (
+                    Reason::AutoscalerBlind,
+                    what,
+                    "Check metrics-server or the metrics adapter",
+                    active.since,
+                )
+            } else if limited.holds == Some(true) && autoscaler.current >= autoscaler.max {
+                let what = format!(
+                    "HorizontalPodAutoscaler {} has reached its maximum of {} pods and wants more",
+                    key.1, autoscaler.max
+                );
+                (
+                    Reason::AutoscalerAtMaximum,
+                    what,
+                    "Raise maxReplicas, or look for what causes the load",
+                    limited.since,
+                )
+            } else {
+                return None;
+            };
+            let since = since.filter(|since| now.since_ms(*since) > SETTLING_MS)?;
+            let next_step = format!("{next}: kubectl -n {} describe hpa {}", key.0, key.1);
+            let alone = Problem::new(
+                workload.clone(),
+                reason,
+                Impact::AtRisk,
+                what.clone(),
+                next_step,
+                since,
+            );
+            Some(Symptom {
+                of: vec![workload],
+                evidence: what,
+                alone: Some(alone),
+            })
+        });
     found.collect()
 }

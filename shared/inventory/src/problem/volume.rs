@@ -7,21 +7,53 @@ use crate::problem::warnings::Warnings;
 use crate::{Kind, Subject};
 
 /// Returns the problem of each claim that has one.
-pub fn problems<'a>(inventory: &'a Inventory, warnings: &'a Warnings<'a>) -> impl Iterator<Item = Problem> + 'a {
+pub fn problems<'a>(
+    inventory: &'a Inventory,
+    warnings: &'a Warnings<'a>,
+) -> impl Iterator<Item = Problem> + 'a {
     inventory.claims.iter().filter_map(|(key, claim)| {
         let workload = Subject::new(Kind::PersistentVolumeClaim.as_str(), key);
-        let refused = warnings.about(Kind::PersistentVolumeClaim.as_str(), key, &["ProvisioningFailed", "VolumeResizeFailed"]);
+        let refused = warnings.about(
+            Kind::PersistentVolumeClaim.as_str(),
+            key,
+            &["ProvisioningFailed", "VolumeResizeFailed"],
+        );
         let (summary, impact, since) = match claim.phase.as_str() {
-            "Lost" => (format!("PersistentVolumeClaim {} has lost its volume", key.1), Impact::Down, claim.created),
+            "Lost" => (
+                format!("PersistentVolumeClaim {} has lost its volume", key.1),
+                Impact::Down,
+                claim.created,
+            ),
             // A claim without a pod may stay unbound forever. Many storage classes only create a
             // volume when a pod needs it.
             _ => {
                 let event = refused?;
-                let class = if claim.storage_class.is_empty() { "the default storage class" } else { &claim.storage_class };
-                (with_reason(format!("PersistentVolumeClaim {} is refused by {class}", key.1), &event.message), Impact::AtRisk, event.at)
+                let class = if claim.storage_class.is_empty() {
+                    "the default storage class"
+                } else {
+                    &claim.storage_class
+                };
+                (
+                    with_reason(
+                        format!("PersistentVolumeClaim {} is refused by {class}", key.1),
+                        &event.message,
+                    ),
+                    Impact::AtRisk,
+                    event.at,
+                )
             }
         };
-        let next_step = format!("See its events: kubectl -n {} describe pvc {}", key.0, key.1);
-        Some(Problem::new(workload, Reason::UnboundVolume, impact, summary, next_step, since))
+        let next_step = format!(
+            "See its events: kubectl -n {} describe pvc {}",
+            key.0, key.1
+        );
+        Some(Problem::new(
+            workload,
+            Reason::UnboundVolume,
+            impact,
+            summary,
+            next_step,
+            since,
+        ))
     })
 }

@@ -14,17 +14,31 @@ pub struct Warnings<'a>(HashMap<(&'a str, &'a str, &'a str), Vec<&'a Event>>);
 impl<'a> Warnings<'a> {
     pub fn of(inventory: &'a Inventory, now: Timestamp) -> Self {
         let mut found: HashMap<_, Vec<_>> = HashMap::new();
-        for ((namespace, _), event) in inventory.events.iter().filter(|(_, event)| now.since_ms(event.at) < RECENT_MS) {
-            found.entry((namespace.as_str(), event.kind.as_str(), event.name.as_str())).or_default().push(event);
+        for ((namespace, _), event) in inventory
+            .events
+            .iter()
+            .filter(|(_, event)| now.since_ms(event.at) < RECENT_MS)
+        {
+            found
+                .entry((namespace.as_str(), event.kind.as_str(), event.name.as_str()))
+                .or_default()
+                .push(event);
         }
         Self(found)
     }
 
     /// Returns the newest warning about an object with one of these reasons. Without reasons, any
     /// warning matches.
-    pub fn about(&self, kind: &str, (namespace, name): &Key, reasons: &[&str]) -> Option<&'a Event> {
+    pub fn about(
+        &self,
+        kind: &str,
+        (namespace, name): &Key,
+        reasons: &[&str],
+    ) -> Option<&'a Event> {
         let events = self.0.get(&(namespace.as_str(), kind, name.as_str()))?;
-        let fits = events.iter().filter(|event| reasons.is_empty() || reasons.contains(&event.reason.as_str()));
+        let fits = events
+            .iter()
+            .filter(|event| reasons.is_empty() || reasons.contains(&event.reason.as_str()));
         fits.max_by_key(|event| event.at).copied()
     }
 }

@@ -15,10 +15,28 @@ use picket_core::time::Timestamp;
 const CREATING_MS: i64 = 60_000;
 
 /// Returns the problem of a workload that should keep running.
-pub fn problem(workload: &Subject, group: &Group<'_>, inventory: &Inventory, warnings: &Warnings<'_>, now: Timestamp) -> Option<Problem> {
-    let has_enough_pods = group.controller.is_some_and(|controller| controller.available.holds == Some(true));
-    let context = PodContext { inventory, warnings, namespace: &workload.namespace, has_enough_pods, now };
-    let mut findings: Vec<PodProblem<'_>> = group.pods.iter().filter_map(|pod| check_pod(pod, &context)).collect();
+pub fn problem(
+    workload: &Subject,
+    group: &Group<'_>,
+    inventory: &Inventory,
+    warnings: &Warnings<'_>,
+    now: Timestamp,
+) -> Option<Problem> {
+    let has_enough_pods = group
+        .controller
+        .is_some_and(|controller| controller.available.holds == Some(true));
+    let context = PodContext {
+        inventory,
+        warnings,
+        namespace: &workload.namespace,
+        has_enough_pods,
+        now,
+    };
+    let mut findings: Vec<PodProblem<'_>> = group
+        .pods
+        .iter()
+        .filter_map(|pod| check_pod(pod, &context))
+        .collect();
     findings.sort_by_key(|finding| (finding.reason, finding.since));
     let impact = match (group.ready(), group.desired()) {
         (0, 1..) => Impact::Down,
@@ -26,23 +44,58 @@ pub fn problem(workload: &Subject, group: &Group<'_>, inventory: &Inventory, war
         _ => Impact::AtRisk,
     };
     let Some(first) = findings.first() else {
-        return group.controller.and_then(|controller| without_pods(workload, controller, group, inventory, warnings, now, impact));
+        return group.controller.and_then(|controller| {
+            without_pods(
+                workload, controller, group, inventory, warnings, now, impact,
+            )
+        });
     };
-    let affected = findings.iter().filter(|finding| finding.reason == first.reason).count();
+    let affected = findings
+        .iter()
+        .filter(|finding| finding.reason == first.reason)
+        .count();
     let total = group.pods.len();
-    let summary = if total > 1 { format!("{affected} of {total} pods: {}", first.what) } else { sentence(&first.what) };
+    let summary = if total > 1 {
+        format!("{affected} of {total} pods: {}", first.what)
+    } else {
+        sentence(&first.what)
+    };
     let rollout = rollout_before(inventory, workload, first.since);
     let mut next_step = next_step(workload, first);
-    if impact != Impact::AtRisk && rollout.as_ref().is_some_and(|rollout| rollout.can_roll_back) {
-        let undo = format!("kubectl -n {} rollout undo deployment/{}", workload.namespace, workload.name);
+    if impact != Impact::AtRisk
+        && rollout
+            .as_ref()
+            .is_some_and(|rollout| rollout.can_roll_back)
+    {
+        let undo = format!(
+            "kubectl -n {} rollout undo deployment/{}",
+            workload.namespace, workload.name
+        );
         next_step = format!("{next_step}. To roll back: {undo}");
     }
-    let others = findings.iter().filter(|finding| finding.reason != first.reason);
-    let mut evidence: Vec<String> = others.map(|finding| format!("pod {}: {}", finding.pod.name, finding.what)).take(3).collect();
+    let others = findings
+        .iter()
+        .filter(|finding| finding.reason != first.reason);
+    let mut evidence: Vec<String> = others
+        .map(|finding| format!("pod {}: {}", finding.pod.name, finding.what))
+        .take(3)
+        .collect();
     evidence.extend(rollout.map(|rollout| sentence(&rollout.what)));
     let node = (first.reason == Reason::NodeNotReady).then(|| first.pod.node.clone());
     let log = log_of(workload, first);
-    Some(Problem { evidence, log, node, ..Problem::new(workload.clone(), first.reason, impact, summary, next_step, first.since) })
+    Some(Problem {
+        evidence,
+        log,
+        node,
+        ..Problem::new(
+            workload.clone(),
+            first.reason,
+            impact,
+            summary,
+            next_step,
+            first.since,
+        )
+    })
 }
 
 /// Returns problems that no pod shows: pods that are not created, and rollouts without progress.
@@ -56,24 +109,38 @@ fn without_pods(
     impact: Impact,
 ) -> Option<Problem> {
     let found = |reason, summary: String, next_step: String, since| {
-        Some(Problem::new(workload.clone(), reason, impact, sentence(&summary), next_step, since))
+        Some(Problem::new(
+            workload.clone(),
+            reason,
+            impact,
+            sentence(&summary),
+            next_step,
+            since,
+        ))
     };
     let describe = format!("kubectl describe {}", workload.for_kubectl());
-    let missing = controller.desired.saturating_sub(group.live().count() as u32);
+    let missing = controller
+        .desired
+        .saturating_sub(group.live().count() as u32);
     if missing > 0 && inventory.has_read(Kind::Pod) {
         let of = format!("{missing} of {} pods", controller.desired);
         if let Some((why, since)) = why_not_created(workload, controller, inventory, warnings) {
-            let full =
-                inventory.quotas.iter().find(|((namespace, _), quota)| *namespace == workload.namespace && !quota.used_up.is_empty());
+            let full = inventory.quotas.iter().find(|((namespace, _), quota)| {
+                *namespace == workload.namespace && !quota.used_up.is_empty()
+            });
             return match full {
                 Some(((_, quota), _)) => {
                     let next = format!(
-                        "Raise the quota or scale something down: kubectl -n {} describe resourcequota {quota}",
+                        "Raise the quota or scale something down: kubectl -n {} describe \
+                         resourcequota {quota}",
                         workload.namespace
                     );
                     found(
                         Reason::QuotaExceeded,
-                        with_reason(format!("{of} are not created, ResourceQuota {quota} is used up"), &why),
+                        with_reason(
+                            format!("{of} are not created, ResourceQuota {quota} is used up"),
+                            &why,
+                        ),
                         next,
                         since,
                     )
@@ -86,8 +153,13 @@ fn without_pods(
                 ),
             };
         }
-        let since = [&controller.available, &controller.progressing].into_iter().find(|condition| condition.holds == Some(false));
-        if let Some(since) = since.and_then(|condition| condition.since).filter(|since| now.since_ms(*since) > CREATING_MS) {
+        let since = [&controller.available, &controller.progressing]
+            .into_iter()
+            .find(|condition| condition.holds == Some(false));
+        if let Some(since) = since
+            .and_then(|condition| condition.since)
+            .filter(|since| now.since_ms(*since) > CREATING_MS)
+        {
             return found(
                 Reason::MissingPods,
                 format!("{of} are missing"),
@@ -96,13 +168,32 @@ fn without_pods(
             );
         }
     }
-    let Condition { holds: Some(false), since, message, .. } = &controller.progressing else { return None };
+    let Condition {
+        holds: Some(false),
+        since,
+        message,
+        ..
+    } = &controller.progressing
+    else {
+        return None;
+    };
     if controller.desired == 0 || controller.paused {
         return None;
     }
-    let next = format!("See which pods are old: kubectl -n {} get pods", workload.namespace);
-    let what = format!("the rollout makes no progress, {} of {} pods are new", controller.updated, controller.desired);
-    found(Reason::RolloutStuck, with_reason(what, message), next, since.unwrap_or(now))
+    let next = format!(
+        "See which pods are old: kubectl -n {} get pods",
+        workload.namespace
+    );
+    let what = format!(
+        "the rollout makes no progress, {} of {} pods are new",
+        controller.updated, controller.desired
+    );
+    found(
+        Reason::RolloutStuck,
+        with_reason(what, message),
+        next,
+        since.unwrap_or(now),
+    )
 }
 
 fn why_not_created(
@@ -116,37 +207,79 @@ fn why_not_created(
         return Some((failure.message.clone(), failure.since.unwrap_or_default()));
     }
     let about = |kind: &str, key: &Key| warnings.about(kind, key, &["FailedCreate"]);
-    let is_own = |(key, owner): &(&Key, &str)| key.0 == workload.namespace && *owner == workload.name;
-    let sets = inventory.replica_sets.iter().filter_map(|(key, set)| Some((key, set.owner.as_ref()?.name.as_str()))).filter(is_own);
-    let by_sets = || sets.filter_map(|(key, _)| about(Kind::ReplicaSet.as_str(), key)).max_by_key(|event| event.at);
+    let is_own =
+        |(key, owner): &(&Key, &str)| key.0 == workload.namespace && *owner == workload.name;
+    let sets = inventory
+        .replica_sets
+        .iter()
+        .filter_map(|(key, set)| Some((key, set.owner.as_ref()?.name.as_str())))
+        .filter(is_own);
+    let by_sets = || {
+        sets.filter_map(|(key, _)| about(Kind::ReplicaSet.as_str(), key))
+            .max_by_key(|event| event.at)
+    };
     let event = about(&workload.kind, &workload.key()).or_else(by_sets)?;
     Some((event.message.clone(), event.at))
 }
 
 fn log_of(workload: &Subject, finding: &PodProblem<'_>) -> Option<ContainerLog> {
-    let container = finding.container.filter(|container| finding.reason == Reason::CrashLoop && container.restarts > 0)?;
-    Some(ContainerLog { namespace: workload.namespace.clone(), pod: finding.pod.name.clone(), container: container.name.clone() })
+    let container = finding
+        .container
+        .filter(|container| finding.reason == Reason::CrashLoop && container.restarts > 0)?;
+    Some(ContainerLog {
+        namespace: workload.namespace.clone(),
+        pod: finding.pod.name.clone(),
+        container: container.name.clone(),
+    })
 }
 
 fn next_step(workload: &Subject, finding: &PodProblem<'_>) -> String {
     let (namespace, pod) = (&workload.namespace, &finding.pod.name);
-    let container = finding.container.map_or(String::new(), |container| format!(" -c {}", container.name));
+    let container = finding
+        .container
+        .map_or(String::new(), |container| format!(" -c {}", container.name));
     let describe = format!("kubectl -n {namespace} describe pod {pod}");
     match finding.reason {
-        Reason::OutOfMemory => format!("Raise the memory limit, or look for a leak: kubectl -n {namespace} top pod {pod} --containers"),
+        Reason::OutOfMemory => format!(
+            "Raise the memory limit, or look for a leak: kubectl -n {namespace} top pod {pod} \
+             --containers"
+        ),
         Reason::CrashLoop => {
-            let previous = if finding.container.is_some_and(|container| container.restarts > 0) { " --previous" } else { "" };
+            let previous = if finding
+                .container
+                .is_some_and(|container| container.restarts > 0)
+            {
+                " --previous"
+            } else {
+                ""
+            };
             format!("Check its logs: kubectl -n {namespace} logs {pod}{container}{previous}")
         }
-        Reason::ImagePull => format!("Check the image's name and tag, and the pull secret: {describe}"),
-        Reason::CannotStart => format!("Check the command, ConfigMaps and Secrets that it names: {describe}"),
-        Reason::FailedScheduling => format!("Add a node, or lower what the pod requests: {describe}"),
-        Reason::UnboundVolume => {
-            format!("See why the claim gets no volume: kubectl -n {namespace} describe pvc {}", finding.pod.claims.join(" "))
+        Reason::ImagePull => {
+            format!("Check the image's name and tag, and the pull secret: {describe}")
         }
-        Reason::Evicted => format!("Check its node for resource pressure: kubectl describe node {}", finding.pod.node),
-        Reason::Unhealthy => format!("Check the probe's response and the logs: kubectl -n {namespace} logs {pod}{container}"),
-        Reason::Terminating => format!("See its finalizers and its node: kubectl -n {namespace} get pod {pod} -o yaml"),
+        Reason::CannotStart => {
+            format!("Check the command, ConfigMaps and Secrets that it names: {describe}")
+        }
+        Reason::FailedScheduling => {
+            format!("Add a node, or lower what the pod requests: {describe}")
+        }
+        Reason::UnboundVolume => {
+            format!(
+                "See why the claim gets no volume: kubectl -n {namespace} describe pvc {}",
+                finding.pod.claims.join(" ")
+            )
+        }
+        Reason::Evicted => format!(
+            "Check its node for resource pressure: kubectl describe node {}",
+            finding.pod.node
+        ),
+        Reason::Unhealthy => format!(
+            "Check the probe's response and the logs: kubectl -n {namespace} logs {pod}{container}"
+        ),
+        Reason::Terminating => {
+            format!("See its finalizers and its node: kubectl -n {namespace} get pod {pod} -o yaml")
+        }
         _ => format!("See its events: {describe}"),
     }
 }
@@ -154,5 +287,7 @@ fn next_step(workload: &Subject, finding: &PodProblem<'_>) -> String {
 /// Capitalises the first letter.
 pub fn sentence(text: &str) -> String {
     let mut letters = text.chars();
-    letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
+    letters.next().map_or_else(String::new, |first| {
+        first.to_uppercase().chain(letters).collect()
+    })
 }

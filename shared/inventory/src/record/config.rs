@@ -1,4 +1,5 @@
-//! `ConfigMap` objects, and the sources from which pods read their configuration. Only names and times are kept, never content.
+//! `ConfigMap` objects, and the sources from which pods read their configuration. Only names and
+//! times are kept, never content.
 
 use super::{Record, created};
 use crate::fields::{list, text, time};
@@ -16,12 +17,21 @@ pub struct ConfigMap {
 impl Record for ConfigMap {
     fn read(object: &Value) -> Self {
         let created = created(object);
-        // The API server records the fields and the time of each writer's last change. Changes of labels and annotations are ignored,
-        // because they have no effect on pods.
-        let has_content = |entry: &&Value| ["f:data", "f:binaryData"].iter().any(|field| entry["fieldsV1"].get(field).is_some());
-        let writes = list(object, "/metadata/managedFields").iter().filter(has_content);
+        // The API server records the fields and the time of each writer's last change. Changes of
+        // labels and annotations are ignored, because they have no effect on pods.
+        let has_content = |entry: &&Value| {
+            ["f:data", "f:binaryData"]
+                .iter()
+                .any(|field| entry["fieldsV1"].get(field).is_some())
+        };
+        let writes = list(object, "/metadata/managedFields")
+            .iter()
+            .filter(has_content);
         let changed = writes.filter_map(|entry| time(entry, "/time")).max();
-        Self { created, changed: changed.unwrap_or(created) }
+        Self {
+            created,
+            changed: changed.unwrap_or(created),
+        }
     }
 }
 
@@ -37,17 +47,32 @@ impl ConfigSources {
     pub fn read(spec: &Value) -> Self {
         let mut found = Self::default();
         for volume in list(spec, "/volumes") {
-            found.add(text(volume, "/configMap/name"), text(volume, "/secret/secretName"));
+            found.add(
+                text(volume, "/configMap/name"),
+                text(volume, "/secret/secretName"),
+            );
             for source in list(volume, "/projected/sources") {
-                found.add(text(source, "/configMap/name"), text(source, "/secret/name"));
+                found.add(
+                    text(source, "/configMap/name"),
+                    text(source, "/secret/name"),
+                );
             }
         }
-        for container in ["/initContainers", "/containers"].iter().flat_map(|field| list(spec, field)) {
+        for container in ["/initContainers", "/containers"]
+            .iter()
+            .flat_map(|field| list(spec, field))
+        {
             for all in list(container, "/envFrom") {
-                found.add(text(all, "/configMapRef/name"), text(all, "/secretRef/name"));
+                found.add(
+                    text(all, "/configMapRef/name"),
+                    text(all, "/secretRef/name"),
+                );
             }
             for one in list(container, "/env") {
-                found.add(text(one, "/valueFrom/configMapKeyRef/name"), text(one, "/valueFrom/secretKeyRef/name"));
+                found.add(
+                    text(one, "/valueFrom/configMapKeyRef/name"),
+                    text(one, "/valueFrom/secretKeyRef/name"),
+                );
             }
         }
         for secret in list(spec, "/imagePullSecrets") {
@@ -63,9 +88,18 @@ impl ConfigSources {
 
     /// Describes the sources that were added and removed since `before`.
     pub fn differences_from(&self, before: &Self) -> Vec<String> {
-        let kinds = [("ConfigMap", &self.config_maps, &before.config_maps), ("Secret", &self.secrets, &before.secrets)];
+        let kinds = [
+            ("ConfigMap", &self.config_maps, &before.config_maps),
+            ("Secret", &self.secrets, &before.secrets),
+        ];
         let differences = kinds.into_iter().filter_map(|(kind, now, before)| {
-            let names = |these: &BTreeSet<String>, others| these.difference(others).cloned().collect::<Vec<_>>().join(", ");
+            let names = |these: &BTreeSet<String>, others| {
+                these
+                    .difference(others)
+                    .cloned()
+                    .collect::<Vec<_>>()
+                    .join(", ")
+            };
             match (names(now, before), names(before, now)) {
                 (new, old) if new.is_empty() && old.is_empty() => None,
                 (new, old) if old.is_empty() => Some(format!("it now also reads {kind} {new}")),

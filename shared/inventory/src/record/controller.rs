@@ -28,10 +28,13 @@ pub struct Controller {
 impl Record for Controller {
     fn read(object: &Value) -> Self {
         // A DaemonSet has one pod for each suitable node.
-        let desired = count(object, "/status/desiredNumberScheduled").or_else(|| count(object, "/spec/replicas"));
+        let desired = count(object, "/status/desiredNumberScheduled")
+            .or_else(|| count(object, "/spec/replicas"));
         Self {
             desired: desired.unwrap_or(1),
-            updated: count(object, "/status/updatedReplicas").or_else(|| count(object, "/status/updatedNumberScheduled")).unwrap_or(0),
+            updated: count(object, "/status/updatedReplicas")
+                .or_else(|| count(object, "/status/updatedNumberScheduled"))
+                .unwrap_or(0),
             paused: boolean(object, "/spec/paused"),
             progressing: condition(object, "Progressing"),
             available: condition(object, "Available"),
@@ -55,11 +58,15 @@ pub struct ReplicaSet {
 
 impl Record for ReplicaSet {
     fn read(object: &Value) -> Self {
-        let revision = object["metadata"]["annotations"].get("deployment.kubernetes.io/revision").and_then(|value| text(value, ""));
+        let revision = object["metadata"]["annotations"]
+            .get("deployment.kubernetes.io/revision")
+            .and_then(|value| text(value, ""));
         Self {
             owner: Owner::read(object),
             created: created(object),
-            revision: revision.and_then(|revision| revision.parse().ok()).unwrap_or(0),
+            revision: revision
+                .and_then(|revision| revision.parse().ok())
+                .unwrap_or(0),
             desired: count(object, "/spec/replicas").unwrap_or(0),
             images: images(object, "/spec/template/spec"),
             config: ConfigSources::read(&object["spec"]["template"]["spec"]),

@@ -20,11 +20,20 @@ pub struct Node {
 
 impl Record for Node {
     fn read(object: &Value) -> Self {
-        let pressures = ["MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"];
+        let pressures = [
+            "MemoryPressure",
+            "DiskPressure",
+            "PIDPressure",
+            "NetworkUnavailable",
+        ];
         Self {
             ready: condition(object, "Ready"),
             created: created(object),
-            pressures: pressures.map(|name| (name, condition(object, name))).into_iter().filter(|(_, is)| is.holds == Some(true)).collect(),
+            pressures: pressures
+                .map(|name| (name, condition(object, name)))
+                .into_iter()
+                .filter(|(_, is)| is.holds == Some(true))
+                .collect(),
             cordoned: boolean(object, "/spec/unschedulable"),
         }
     }
@@ -40,8 +49,15 @@ pub struct Service {
 impl Record for Service {
     fn read(object: &Value) -> Self {
         let is_name = text(object, "/spec/type") == Some("ExternalName");
-        let selector = if is_name { BTreeMap::new() } else { texts(object, "/spec/selector") };
-        Self { created: created(object), selector }
+        let selector = if is_name {
+            BTreeMap::new()
+        } else {
+            texts(object, "/spec/selector")
+        };
+        Self {
+            created: created(object),
+            selector,
+        }
     }
 }
 
@@ -57,12 +73,26 @@ impl Record for EndpointSlice {
     fn read(object: &Value) -> Self {
         let endpoints = list(object, "/endpoints");
         // A missing condition means ready (API reference, "EndpointConditions").
-        let ready = endpoints.iter().filter(|endpoint| endpoint.pointer("/conditions/ready").is_none_or(|ready| ready != false)).count();
-        let pods = endpoints.iter().filter(|endpoint| text(endpoint, "/targetRef/kind") == Some("Pod"));
+        let ready = endpoints
+            .iter()
+            .filter(|endpoint| {
+                endpoint
+                    .pointer("/conditions/ready")
+                    .is_none_or(|ready| ready != false)
+            })
+            .count();
+        let pods = endpoints
+            .iter()
+            .filter(|endpoint| text(endpoint, "/targetRef/kind") == Some("Pod"));
         Self {
-            service: owned(&object["metadata"]["labels"]["kubernetes.io/service-name"], ""),
+            service: owned(
+                &object["metadata"]["labels"]["kubernetes.io/service-name"],
+                "",
+            ),
             ready: u32::try_from(ready).unwrap_or(u32::MAX),
-            pods: pods.map(|endpoint| owned(endpoint, "/targetRef/name")).collect(),
+            pods: pods
+                .map(|endpoint| owned(endpoint, "/targetRef/name"))
+                .collect(),
         }
     }
 }
@@ -77,7 +107,11 @@ pub struct Claim {
 
 impl Record for Claim {
     fn read(object: &Value) -> Self {
-        Self { created: created(object), phase: owned(object, "/status/phase"), storage_class: owned(object, "/spec/storageClassName") }
+        Self {
+            created: created(object),
+            phase: owned(object, "/status/phase"),
+            storage_class: owned(object, "/spec/storageClassName"),
+        }
     }
 }
 
@@ -118,9 +152,13 @@ impl Record for Quota {
         let amount = |text: &String| quantity::parse(text);
         let is_used_up = |(name, limit): &(String, String)| {
             let (limit, used) = (amount(limit), used.get(name).and_then(amount));
-            limit.zip(used).is_some_and(|(limit, used)| used >= limit && limit > 0.0)
+            limit
+                .zip(used)
+                .is_some_and(|(limit, used)| used >= limit && limit > 0.0)
         };
-        Self { used_up: hard.into_iter().filter(is_used_up).collect() }
+        Self {
+            used_up: hard.into_iter().filter(is_used_up).collect(),
+        }
     }
 }
 

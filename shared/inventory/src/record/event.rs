@@ -17,14 +17,25 @@ pub struct Event {
 
 impl Record for Event {
     fn read(object: &Value) -> Self {
-        let last = ["/series/lastObservedTime", "/lastTimestamp", "/eventTime", "/metadata/creationTimestamp"];
+        let last = [
+            "/series/lastObservedTime",
+            "/lastTimestamp",
+            "/eventTime",
+            "/metadata/creationTimestamp",
+        ];
         Self {
             kind: owned(object, "/involvedObject/kind"),
             name: owned(object, "/involvedObject/name"),
             reason: owned(object, "/reason"),
             message: owned(object, "/message"),
-            times: count(object, "/series/count").or_else(|| count(object, "/count")).unwrap_or(1).max(1),
-            at: last.iter().find_map(|pointer| time(object, pointer)).unwrap_or_default(),
+            times: count(object, "/series/count")
+                .or_else(|| count(object, "/count"))
+                .unwrap_or(1)
+                .max(1),
+            at: last
+                .iter()
+                .find_map(|pointer| time(object, pointer))
+                .unwrap_or_default(),
         }
     }
 

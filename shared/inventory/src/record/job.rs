@@ -39,6 +39,9 @@ pub struct CronJob {
 
 impl Record for CronJob {
     fn read(object: &Value) -> Self {
-        Self { suspended: boolean(object, "/spec/suspend"), last_success: time(object, "/status/lastSuccessfulTime") }
+        Self {
+            suspended: boolean(object, "/spec/suspend"),
+            last_success: time(object, "/status/lastSuccessfulTime"),
+        }
     }
 }

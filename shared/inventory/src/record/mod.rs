@@ -39,8 +39,13 @@ pub struct Owner {
 impl Owner {
     /// Returns the owner that controls the object. Other owners only delay its deletion.
     fn read(object: &Value) -> Option<Self> {
-        let owner = list(object, "/metadata/ownerReferences").iter().find(|owner| owner["controller"] == true)?;
-        Some(Self { kind: owned(owner, "/kind"), name: owned(owner, "/name") })
+        let owner = list(object, "/metadata/ownerReferences")
+            .iter()
+            .find(|owner| owner["controller"] == true)?;
+        Some(Self {
+            kind: owned(owner, "/kind"),
+            name: owned(owner, "/name"),
+        })
     }
 }
 

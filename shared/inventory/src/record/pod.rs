@@ -28,8 +28,8 @@ pub struct Pod {
     pub uid: String,
     /// The pod's own addresses. A pod that uses its node's network has none.
     pub ips: Vec<String>,
-    /// Names of its programs: the values of labels that name an application, and the service names that its containers give to an
-    /// OpenTelemetry SDK.
+    /// Names of its programs: the values of labels that name an application, and the service names
+    /// that its containers give to an OpenTelemetry SDK.
     pub applications: Vec<String>,
     /// Empty if the pod's controller has the same sources in its template, to save memory.
     pub config: ConfigSources,
@@ -85,16 +85,34 @@ impl Record for Pod {
         let of = |specs: &str, statuses: &str, is_init: bool| -> Vec<Container> {
             let statuses = list(object, statuses);
             let specs = list(object, specs).iter();
-            specs.map(|spec| container(spec, statuses.iter().find(|status| status["name"] == spec["name"]), is_init)).collect()
+            specs
+                .map(|spec| {
+                    container(
+                        spec,
+                        statuses
+                            .iter()
+                            .find(|status| status["name"] == spec["name"]),
+                        is_init,
+                    )
+                })
+                .collect()
         };
-        let mut containers = of("/spec/initContainers", "/status/initContainerStatuses", true);
+        let mut containers = of(
+            "/spec/initContainers",
+            "/status/initContainerStatuses",
+            true,
+        );
         containers.extend(of("/spec/containers", "/status/containerStatuses", false));
         let owner = Owner::read(object);
         let has_template = |owner: &Owner| {
             let kinds = [Kind::ReplicaSet, Kind::StatefulSet, Kind::DaemonSet];
             kinds.iter().any(|kind| kind.as_str() == owner.kind)
         };
-        let config = if owner.as_ref().is_some_and(has_template) { ConfigSources::default() } else { ConfigSources::read(&object["spec"]) };
+        let config = if owner.as_ref().is_some_and(has_template) {
+            ConfigSources::default()
+        } else {
+            ConfigSources::read(&object["spec"])
+        };
         Self {
             name: owned(object, "/metadata/name"),
             owner,
@@ -118,7 +136,11 @@ impl Record for Pod {
             applications: ["app.kubernetes.io~1name", "app.kubernetes.io~1instance"]
                 .iter()
                 .filter_map(|label| text(object, &format!("/metadata/labels/{label}")))
-                .chain(list(object, "/spec/containers").iter().flat_map(service_names))
+                .chain(
+                    list(object, "/spec/containers")
+                        .iter()
+                        .flat_map(service_names),
+                )
                 .map(ToOwned::to_owned)
                 .collect(),
         }
@@ -131,7 +153,9 @@ fn service_names(container: &Value) -> impl Iterator<Item = &str> {
         let value = text(variable, "/value")?;
         let name = match text(variable, "/name")? {
             "OTEL_SERVICE_NAME" => value,
-            "OTEL_RESOURCE_ATTRIBUTES" => value.split(',').find_map(|pair| pair.trim().strip_prefix("service.name="))?,
+            "OTEL_RESOURCE_ATTRIBUTES" => value
+                .split(',')
+                .find_map(|pair| pair.trim().strip_prefix("service.name="))?,
             _ => return None,
         };
         // A reference to another variable is not a name.
@@ -143,7 +167,11 @@ fn own_addresses(pod: &Value) -> Vec<String> {
     if boolean(pod, "/spec/hostNetwork") {
         return Vec::new();
     }
-    list(pod, "/status/podIPs").iter().filter_map(|address| text(address, "/ip")).map(ToOwned::to_owned).collect()
+    list(pod, "/status/podIPs")
+        .iter()
+        .filter_map(|address| text(address, "/ip"))
+        .map(ToOwned::to_owned)
+        .collect()
 }
 
 fn container(spec: &Value, status: Option<&Value>, is_init: bool) -> Container {
@@ -158,7 +186,9 @@ fn container(spec: &Value, status: Option<&Value>, is_init: bool) -> Container {
         state: state(&status["state"]),
         last: terminated(&status["lastState"]["terminated"]),
         memory_limit: owned(spec, "/resources/limits/memory"),
-        id: text(status, "/containerID").map(|id| id.rsplit('/').next().unwrap_or(id).to_owned()).unwrap_or_default(),
+        id: text(status, "/containerID")
+            .map(|id| id.rsplit('/').next().unwrap_or(id).to_owned())
+            .unwrap_or_default(),
     }
 }
 
@@ -166,9 +196,14 @@ fn state(state: &Value) -> State {
     if let Some(ended) = terminated(&state["terminated"]) {
         State::Terminated(ended)
     } else if state["running"].is_object() {
-        State::Running { since: time(state, "/running/startedAt") }
+        State::Running {
+            since: time(state, "/running/startedAt"),
+        }
     } else if state["waiting"].is_object() {
-        State::Waiting { reason: owned(state, "/waiting/reason"), message: owned(state, "/waiting/message") }
+        State::Waiting {
+            reason: owned(state, "/waiting/reason"),
+            message: owned(state, "/waiting/message"),
+        }
     } else {
         State::Unknown
     }

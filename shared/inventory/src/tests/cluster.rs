@@ -12,7 +12,9 @@ pub const EARLIER: &str = "2026-01-05T08:00:00Z";
 
 /// Returns the time this many seconds before [`NOW`], in the format of the API server.
 pub fn ago(seconds: i64) -> String {
-    jiff::Timestamp::from_millisecond(NOW.0 - seconds * 1000).unwrap().to_string()
+    jiff::Timestamp::from_millisecond(NOW.0 - seconds * 1000)
+        .unwrap()
+        .to_string()
 }
 
 #[derive(Default)]
@@ -36,8 +38,7 @@ impl Cluster {
     /// Adds a Deployment in the namespace `shop`, with its ReplicaSet and one pod for each status.
     pub fn deploy(&mut self, name: &str, statuses: &[Value]) {
         let set = format!("{name}-5d4f8");
-        let template =
-            json!({"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": name, "image": format!("{name}:2")}]}});
+        let template = json!({"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": name, "image": format!("{name}:2")}]}});
         self.put(Kind::Deployment, &json!({
             "metadata": {"namespace": "shop", "name": name, "creationTimestamp": EARLIER},
             "spec": {"replicas": statuses.len(), "template": template},
@@ -67,7 +68,11 @@ impl Cluster {
         let mut problems = self.problems();
         assert_eq!(problems.len(), 1, "{problems:#?}");
         let problem = problems.remove(0);
-        (problem.workload.to_string(), problem.reason.as_str(), problem.summary)
+        (
+            problem.workload.to_string(),
+            problem.reason.as_str(),
+            problem.summary,
+        )
     }
 }
 
@@ -82,7 +87,13 @@ pub fn status(name: &str, ready: bool, restarts: u32, state: &Value, last: &Valu
 }
 
 pub fn running(name: &str) -> Value {
-    status(name, true, 0, &json!({"running": {"startedAt": EARLIER}}), &json!({}))
+    status(
+        name,
+        true,
+        0,
+        &json!({"running": {"startedAt": EARLIER}}),
+        &json!({}),
+    )
 }
 
 pub fn ended(exit_code: i64, reason: &str, seconds_ago: i64) -> Value {

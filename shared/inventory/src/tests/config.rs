@@ -7,7 +7,13 @@ use serde_json::{Value, json};
 /// Creates a cluster with a crashing Deployment `cart` whose template has this pod specification.
 fn crashing_with(spec: &Value) -> Cluster {
     let mut cluster = Cluster::new();
-    let mut pod = status("cart", false, 4, &json!({"waiting": {"reason": "CrashLoopBackOff"}}), &ended(1, "Error", 20));
+    let mut pod = status(
+        "cart",
+        false,
+        4,
+        &json!({"waiting": {"reason": "CrashLoopBackOff"}}),
+        &ended(1, "Error", 20),
+    );
     pod["conditions"][1]["lastTransitionTime"] = json!(ago(60));
     cluster.deploy("cart", &[pod]);
     cluster.put(
@@ -31,11 +37,26 @@ fn changed_config_map_is_evidence() {
         "containers": [{"envFrom": [{"configMapRef": {"name": "all"}}], "env": [{"valueFrom": {"configMapKeyRef": {"name": "one"}}}]}],
     }));
     assert_eq!(cluster.problems()[0].evidence, Vec::<String>::new());
-    cluster.put(Kind::ConfigMap, &config_map("mounted", EARLIER, &ago(300), &ago(10)));
-    cluster.put(Kind::ConfigMap, &config_map("projected", EARLIER, EARLIER, &ago(90)));
-    cluster.put(Kind::ConfigMap, &config_map("all", &ago(200), &ago(200), &ago(200)));
-    cluster.put(Kind::ConfigMap, &config_map("one", EARLIER, &ago(80), &ago(80)));
-    cluster.put(Kind::ConfigMap, &config_map("of-another-workload", EARLIER, &ago(80), &ago(80)));
+    cluster.put(
+        Kind::ConfigMap,
+        &config_map("mounted", EARLIER, &ago(300), &ago(10)),
+    );
+    cluster.put(
+        Kind::ConfigMap,
+        &config_map("projected", EARLIER, EARLIER, &ago(90)),
+    );
+    cluster.put(
+        Kind::ConfigMap,
+        &config_map("all", &ago(200), &ago(200), &ago(200)),
+    );
+    cluster.put(
+        Kind::ConfigMap,
+        &config_map("one", EARLIER, &ago(80), &ago(80)),
+    );
+    cluster.put(
+        Kind::ConfigMap,
+        &config_map("of-another-workload", EARLIER, &ago(80), &ago(80)),
+    );
     let expected = [
         "Just before, ConfigMap one was changed",
         "2 min before, ConfigMap all was created",
@@ -47,14 +68,26 @@ fn changed_config_map_is_evidence() {
 #[test]
 fn standalone_pod_has_own_config_sources() {
     let mut cluster = Cluster::new();
-    let crashing = status("app", false, 4, &json!({"waiting": {"reason": "CrashLoopBackOff"}}), &ended(1, "Error", 20));
+    let crashing = status(
+        "app",
+        false,
+        4,
+        &json!({"waiting": {"reason": "CrashLoopBackOff"}}),
+        &ended(1, "Error", 20),
+    );
     cluster.put(
         Kind::Pod,
         &json!({"metadata": {"namespace": "shop", "name": "alone", "creationTimestamp": EARLIER},
         "spec": {"containers": [{"name": "app", "envFrom": [{"configMapRef": {"name": "settings"}}]}]}, "status": crashing}),
     );
-    cluster.put(Kind::ConfigMap, &config_map("settings", EARLIER, EARLIER, EARLIER));
-    assert_eq!(cluster.problems()[0].evidence, ["Just before, ConfigMap settings was created"]);
+    cluster.put(
+        Kind::ConfigMap,
+        &config_map("settings", EARLIER, EARLIER, EARLIER),
+    );
+    assert_eq!(
+        cluster.problems()[0].evidence,
+        ["Just before, ConfigMap settings was created"]
+    );
 }
 
 #[test]
@@ -66,6 +99,12 @@ fn rollout_reports_replaced_secret() {
             "spec": {"template": {"spec": {"containers": [{"image": "cart:2"}], "volumes": [{"secret": {"secretName": secret}}]}}}})
     };
     cluster.put(Kind::ReplicaSet, &revision("cart-a", "2", EARLIER, "db-1"));
-    cluster.put(Kind::ReplicaSet, &revision("cart-b", "3", &ago(200), "db-2"));
-    assert_eq!(cluster.problems()[0].evidence, ["2 min before, it now reads Secret db-2 instead of db-1"]);
+    cluster.put(
+        Kind::ReplicaSet,
+        &revision("cart-b", "3", &ago(200), "db-2"),
+    );
+    assert_eq!(
+        cluster.problems()[0].evidence,
+        ["2 min before, it now reads Secret db-2 instead of db-1"]
+    );
 }

@@ -4,7 +4,15 @@ use serde_json::json;
 
 #[test]
 fn marks_preexisting_problems() {
-    let crashing = |name: &str| status(name, false, 4, &json!({"waiting": {"reason": "CrashLoopBackOff"}}), &ended(1, "Error", 20));
+    let crashing = |name: &str| {
+        status(
+            name,
+            false,
+            4,
+            &json!({"waiting": {"reason": "CrashLoopBackOff"}}),
+            &ended(1, "Error", 20),
+        )
+    };
     let mut cluster = Cluster::new();
     cluster.deploy("old", &[crashing("old")]);
     cluster.deploy("new", &[running("new")]);
@@ -12,8 +20,20 @@ fn marks_preexisting_problems() {
     listing.update(cluster.problems(), NOW);
     cluster.deploy("new", &[crashing("new")]);
     listing.update(cluster.problems(), NOW.plus_ms(10_000));
-    let before: Vec<_> = listing.listed().iter().map(|listed| (listed.problem.workload.name.clone(), listed.was_there_before)).collect();
-    assert_eq!(before, [("new".to_owned(), false), ("old".to_owned(), true)]);
+    let before: Vec<_> = listing
+        .listed()
+        .iter()
+        .map(|listed| {
+            (
+                listed.problem.workload.name.clone(),
+                listed.was_there_before,
+            )
+        })
+        .collect();
+    assert_eq!(
+        before,
+        [("new".to_owned(), false), ("old".to_owned(), true)]
+    );
     // A container that keeps crashing looks healthy for a moment.
     cluster.deploy("new", &[running("new")]);
     listing.update(cluster.problems(), NOW.plus_ms(20_000));

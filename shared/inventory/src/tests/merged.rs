@@ -6,7 +6,13 @@ use picket_core::time::Timestamp;
 use serde_json::json;
 
 fn crashing() -> serde_json::Value {
-    status("cart", false, 4, &json!({"waiting": {"reason": "CrashLoopBackOff"}}), &ended(1, "Error", 20))
+    status(
+        "cart",
+        false,
+        4,
+        &json!({"waiting": {"reason": "CrashLoopBackOff"}}),
+        &ended(1, "Error", 20),
+    )
 }
 
 #[test]
@@ -16,24 +22,49 @@ fn a_service_without_endpoints_is_evidence_for_its_workload() {
     let service = |name: &str, app: &str| json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": EARLIER}, "spec": {"selector": {"app": app}}});
     cluster.put(Kind::Service, &service("cart", "cart"));
     let problem = cluster.problems().remove(0);
-    assert!(problem.evidence.contains(&"Service cart has no ready pod".to_owned()), "{:?}", problem.evidence);
+    assert!(
+        problem
+            .evidence
+            .contains(&"Service cart has no ready pod".to_owned()),
+        "{:?}",
+        problem.evidence
+    );
     cluster.put(Kind::Service, &service("old", "gone"));
-    let names: Vec<_> = cluster.problems().iter().map(|problem| problem.workload.to_string()).collect();
+    let names: Vec<_> = cluster
+        .problems()
+        .iter()
+        .map(|problem| problem.workload.to_string())
+        .collect();
     assert_eq!(names, ["shop/Deployment/cart", "shop/Service/old"]);
 }
 
 #[test]
 fn a_node_that_is_gone_is_one_problem() {
     let mut cluster = Cluster::new();
-    cluster.deploy("cart", &[status("cart", false, 0, &json!({"running": {"startedAt": EARLIER}}), &json!({}))]);
+    cluster.deploy(
+        "cart",
+        &[status(
+            "cart",
+            false,
+            0,
+            &json!({"running": {"startedAt": EARLIER}}),
+            &json!({}),
+        )],
+    );
     cluster.put(
         Kind::Node,
         &json!({"metadata": {"name": "node-1"}, "status": {"conditions": [
         {"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting node status.", "lastTransitionTime": ago(100)}]}}),
     );
     let problem = cluster.problems().remove(0);
-    assert_eq!((problem.workload.to_string(), problem.impact), ("Node/node-1".into(), Impact::Down));
-    assert_eq!(problem.evidence, ["It takes down 1 workload: shop/Deployment/cart"]);
+    assert_eq!(
+        (problem.workload.to_string(), problem.impact),
+        ("Node/node-1".into(), Impact::Down)
+    );
+    assert_eq!(
+        problem.evidence,
+        ["It takes down 1 workload: shop/Deployment/cart"]
+    );
     assert_eq!(cluster.problems().len(), 1);
 }
 
@@ -46,14 +77,20 @@ fn reports_exhausted_quota() {
     cluster.put(Kind::ResourceQuota, &json!({"metadata": {"namespace": "shop", "name": "small"}, "status": {"hard": {"pods": "10", "limits.memory": "1Gi"}, "used": {"pods": "3", "limits.memory": "1024Mi"}}}));
     let (_, reason, summary) = cluster.only();
     assert_eq!(reason, "QuotaExceeded");
-    assert!(summary.starts_with("2 of 2 pods are not created, ResourceQuota small is used up"), "{summary}");
+    assert!(
+        summary.starts_with("2 of 2 pods are not created, ResourceQuota small is used up"),
+        "{summary}"
+    );
 }
 
 #[test]
 fn a_claim_without_a_volume_explains_the_pod_that_waits_for_it() {
     let mut cluster = Cluster::new();
     let pending = json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "unbound claims", "lastTransitionTime": ago(60)}]});
-    cluster.put(Kind::StatefulSet, &json!({"metadata": {"namespace": "shop", "name": "db"}, "spec": {"replicas": 1}}));
+    cluster.put(
+        Kind::StatefulSet,
+        &json!({"metadata": {"namespace": "shop", "name": "db"}, "spec": {"replicas": 1}}),
+    );
     cluster.put(Kind::Pod, &json!({"metadata": {"namespace": "shop", "name": "db-0", "ownerReferences": [{"kind": "StatefulSet", "name": "db", "controller": true}]},
         "spec": {"containers": [{"name": "db"}], "volumes": [{"persistentVolumeClaim": {"claimName": "data-db-0"}}]}, "status": pending}));
     cluster
@@ -64,15 +101,24 @@ fn a_claim_without_a_volume_explains_the_pod_that_waits_for_it() {
         "message": "storageclass \"fast\" not found", "involvedObject": {"kind": "PersistentVolumeClaim", "name": "data-db-0"}}),
     );
     let (workload, reason, summary) = cluster.only();
-    assert_eq!((workload.as_str(), reason), ("shop/StatefulSet/db", "UnboundPersistentVolumeClaim"));
-    assert_eq!(summary, "PersistentVolumeClaim data-db-0 has no volume: storageclass \"fast\" not found");
+    assert_eq!(
+        (workload.as_str(), reason),
+        ("shop/StatefulSet/db", "UnboundPersistentVolumeClaim")
+    );
+    assert_eq!(
+        summary,
+        "PersistentVolumeClaim data-db-0 has no volume: storageclass \"fast\" not found"
+    );
 }
 
 #[test]
 fn a_deployment_and_a_stateful_set_of_one_name_are_two_workloads() {
     let mut cluster = Cluster::new();
     cluster.deploy("cart", &[running("cart")]);
-    cluster.put(Kind::StatefulSet, &json!({"metadata": {"namespace": "shop", "name": "cart"}, "spec": {"replicas": 1}}));
+    cluster.put(
+        Kind::StatefulSet,
+        &json!({"metadata": {"namespace": "shop", "name": "cart"}, "spec": {"replicas": 1}}),
+    );
     cluster.put(Kind::Pod, &json!({"metadata": {"namespace": "shop", "name": "cart-0", "ownerReferences": [{"kind": "StatefulSet", "name": "cart", "controller": true}]},
         "spec": {"containers": [{"name": "cart"}]}, "status": crashing()}));
     assert_eq!(cluster.0.workloads().len(), 2);
@@ -86,7 +132,10 @@ fn reports_failed_job_until_next_success() {
         json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ago(created),
         "ownerReferences": [{"kind": "CronJob", "name": "report", "controller": true}]}, "status": status})
     };
-    cluster.put(Kind::CronJob, &json!({"metadata": {"namespace": "shop", "name": "report"}}));
+    cluster.put(
+        Kind::CronJob,
+        &json!({"metadata": {"namespace": "shop", "name": "report"}}),
+    );
     cluster.put(
         Kind::Job,
         &job(
@@ -97,8 +146,18 @@ fn reports_failed_job_until_next_success() {
         ),
     );
     let (workload, reason, _) = cluster.only();
-    assert_eq!((workload.as_str(), reason), ("shop/CronJob/report", "JobFailed"));
-    cluster.put(Kind::Job, &job("report-2", 50, json!({"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]})));
+    assert_eq!(
+        (workload.as_str(), reason),
+        ("shop/CronJob/report", "JobFailed")
+    );
+    cluster.put(
+        Kind::Job,
+        &job(
+            "report-2",
+            50,
+            json!({"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]}),
+        ),
+    );
     assert_eq!(cluster.problems(), []);
 }
 

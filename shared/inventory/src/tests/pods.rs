@@ -21,33 +21,76 @@ fn a_healthy_workload_has_no_problem() {
     assert_eq!(cluster.problems(), []);
     let workloads = cluster.0.workloads();
     assert_eq!(workloads.len(), 1);
-    assert_eq!((workloads[0].workload.to_string(), workloads[0].desired, workloads[0].ready), ("shop/Deployment/cart".into(), 2, 2));
+    assert_eq!(
+        (
+            workloads[0].workload.to_string(),
+            workloads[0].desired,
+            workloads[0].ready
+        ),
+        ("shop/Deployment/cart".into(), 2, 2)
+    );
 }
 
 #[test]
 fn crash_loop_reports_exit_code_and_message() {
     let mut last = ended(1, "Error", 20);
     last["terminated"]["message"] = json!("\ndatabase refused\nat main.rs");
-    let pod = status("cart", false, 5, &waiting("CrashLoopBackOff", "back-off"), &last);
+    let pod = status(
+        "cart",
+        false,
+        5,
+        &waiting("CrashLoopBackOff", "back-off"),
+        &last,
+    );
     let (workload, reason, summary) = found(std::slice::from_ref(&pod));
-    assert_eq!((workload.as_str(), reason), ("shop/Deployment/cart", "CrashLoopBackOff"));
-    assert_eq!(summary, "Container cart ends with exit code 1 (5 restarts): database refused");
+    assert_eq!(
+        (workload.as_str(), reason),
+        ("shop/Deployment/cart", "CrashLoopBackOff")
+    );
+    assert_eq!(
+        summary,
+        "Container cart ends with exit code 1 (5 restarts): database refused"
+    );
     let (_, _, summary) = found(&[running("cart"), pod]);
-    assert!(summary.starts_with("1 of 2 pods: container cart ends"), "{summary}");
+    assert!(
+        summary.starts_with("1 of 2 pods: container cart ends"),
+        "{summary}"
+    );
     // Between two crashes the container runs for a moment.
-    let runs = status("cart", true, 5, &json!({"running": {"startedAt": ago(5)}}), &ended(1, "Error", 40));
+    let runs = status(
+        "cart",
+        true,
+        5,
+        &json!({"running": {"startedAt": ago(5)}}),
+        &ended(1, "Error", 40),
+    );
     assert_eq!(found(&[runs]).1, "CrashLoopBackOff");
 }
 
 #[test]
 fn reports_oom_kill_after_restart() {
-    let pod = status("cart", true, 1, &json!({"running": {"startedAt": ago(60)}}), &ended(137, "OOMKilled", 61));
+    let pod = status(
+        "cart",
+        true,
+        1,
+        &json!({"running": {"startedAt": ago(60)}}),
+        &ended(137, "OOMKilled", 61),
+    );
     let (_, reason, summary) = found(&[pod]);
     assert_eq!(
         (reason, summary.as_str()),
-        ("OOMKilled", "Container cart used more than its memory limit of 256Mi and was killed (1 restart)")
+        (
+            "OOMKilled",
+            "Container cart used more than its memory limit of 256Mi and was killed (1 restart)"
+        )
     );
-    let long_ago = status("cart", true, 1, &json!({"running": {"startedAt": ago(9000)}}), &ended(137, "OOMKilled", 9001));
+    let long_ago = status(
+        "cart",
+        true,
+        1,
+        &json!({"running": {"startedAt": ago(9000)}}),
+        &ended(137, "OOMKilled", 9001),
+    );
     let mut cluster = Cluster::new();
     cluster.deploy("cart", &[long_ago]);
     assert_eq!(cluster.problems(), []);
@@ -74,7 +117,13 @@ fn unschedulable_pod_reports_scheduler_message() {
         "message": "0/3 nodes are available: 3 Insufficient cpu.", "lastTransitionTime": ago(seconds)}]})
     };
     let (_, reason, summary) = found(&[condition(30)]);
-    assert_eq!((reason, summary.as_str()), ("FailedScheduling", "No node fits: 0/3 nodes are available: 3 Insufficient cpu."));
+    assert_eq!(
+        (reason, summary.as_str()),
+        (
+            "FailedScheduling",
+            "No node fits: 0/3 nodes are available: 3 Insufficient cpu."
+        )
+    );
     let mut cluster = Cluster::new();
     cluster.deploy("cart", &[condition(3)]);
     assert_eq!(cluster.problems(), [], "the scheduler may still find one");
@@ -83,7 +132,13 @@ fn unschedulable_pod_reports_scheduler_message() {
 #[test]
 fn startup_has_longer_grace_than_lost_readiness() {
     let pod = |started: i64, since: i64| {
-        let mut pod = status("cart", false, 0, &json!({"running": {"startedAt": ago(started)}}), &json!({}));
+        let mut pod = status(
+            "cart",
+            false,
+            0,
+            &json!({"running": {"startedAt": ago(started)}}),
+            &json!({}),
+        );
         pod["conditions"][1]["lastTransitionTime"] = json!(ago(since));
         pod
     };
@@ -92,19 +147,37 @@ fn startup_has_longer_grace_than_lost_readiness() {
         cluster.deploy("cart", &[pod]);
         !cluster.problems().is_empty()
     };
-    assert!(!is_listed(pod(30, 31)) && is_listed(pod(90, 91)), "never ready");
-    assert!(!is_listed(pod(3600, 5)) && is_listed(pod(3600, 15)), "ready before");
+    assert!(
+        !is_listed(pod(30, 31)) && is_listed(pod(90, 91)),
+        "never ready"
+    );
+    assert!(
+        !is_listed(pod(3600, 5)) && is_listed(pod(3600, 15)),
+        "ready before"
+    );
 }
 
 #[test]
 fn summary_includes_probe_failure() {
     let mut cluster = Cluster::new();
-    cluster.deploy("cart", &[status("cart", false, 0, &json!({"running": {"startedAt": EARLIER}}), &json!({}))]);
+    cluster.deploy(
+        "cart",
+        &[status(
+            "cart",
+            false,
+            0,
+            &json!({"running": {"startedAt": EARLIER}}),
+            &json!({}),
+        )],
+    );
     cluster.put(Kind::Event, &json!({"metadata": {"namespace": "shop", "name": "e"}, "type": "Warning", "reason": "Unhealthy", "lastTimestamp": ago(10),
         "message": "Readiness probe failed: HTTP probe failed with statuscode: 503", "involvedObject": {"kind": "Pod", "name": "cart-5d4f8-0"}}));
     let (_, reason, summary) = cluster.only();
     assert_eq!(reason, "Unhealthy");
-    assert!(summary.ends_with("Readiness probe failed: HTTP probe failed with statuscode: 503"), "{summary}");
+    assert!(
+        summary.ends_with("Readiness probe failed: HTTP probe failed with statuscode: 503"),
+        "{summary}"
+    );
 }
 
 #[test]
@@ -118,13 +191,24 @@ fn evicted_pods_count_for_an_hour() {
     assert_eq!(cluster.only().1, "Evicted");
     let mut cluster = Cluster::new();
     cluster.deploy("cart", &[evicted(9000)]);
-    assert!(cluster.problems().iter().all(|problem| problem.reason != crate::Reason::Evicted));
+    assert!(
+        cluster
+            .problems()
+            .iter()
+            .all(|problem| problem.reason != crate::Reason::Evicted)
+    );
 }
 
 #[test]
 fn recent_rollout_is_evidence_and_suggests_rollback() {
     let mut cluster = Cluster::new();
-    let mut pod = status("cart", false, 4, &waiting("CrashLoopBackOff", ""), &ended(1, "Error", 20));
+    let mut pod = status(
+        "cart",
+        false,
+        4,
+        &waiting("CrashLoopBackOff", ""),
+        &ended(1, "Error", 20),
+    );
     pod["conditions"][1]["lastTransitionTime"] = json!(ago(100));
     cluster.deploy("cart", &[pod]);
     cluster.put(Kind::ReplicaSet, &json!({
@@ -134,6 +218,15 @@ fn recent_rollout_is_evidence_and_suggests_rollback() {
     }));
     let problem = cluster.problems().remove(0);
     assert_eq!(problem.impact, Impact::Down);
-    assert_eq!(problem.evidence, ["3 min before, its image was changed from cart:2 to cart:3"]);
-    assert!(problem.next_step.ends_with("kubectl -n shop rollout undo deployment/cart"), "{}", problem.next_step);
+    assert_eq!(
+        problem.evidence,
+        ["3 min before, its image was changed from cart:2 to cart:3"]
+    );
+    assert!(
+        problem
+            .next_step
+            .ends_with("kubectl -n shop rollout undo deployment/cart"),
+        "{}",
+        problem.next_step
+    );
 }

@@ -41,8 +41,14 @@ fn anything() -> impl Strategy<Value = Value> {
     leaf.prop_recursive(5, 48, 6, move |inner| {
         prop_oneof![
             proptest::collection::vec(inner.clone(), 0..4).prop_map(Value::from),
-            proptest::collection::vec((names.clone(), inner), 0..6)
-                .prop_map(|fields| { Value::Object(fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()) })
+            proptest::collection::vec((names.clone(), inner), 0..6).prop_map(|fields| {
+                Value::Object(
+                    fields
+                        .into_iter()
+                        .map(|(name, value)| (name.to_owned(), value))
+                        .collect(),
+                )
+            })
         ]
     })
 }

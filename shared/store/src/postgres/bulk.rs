@@ -14,41 +14,96 @@ const POSITION_COLUMN: &str = "incoming_place";
 
 impl PostgresStore {
     /// Writes rows that are not there yet, reads all of them back and compares them.
-    pub(crate) async fn copy_in(&self, table: &Table, rows: &[Vec<Cell>]) -> PortResult<CopiedTable> {
+    pub(crate) async fn copy_in(
+        &self,
+        table: &Table,
+        rows: &[Vec<Cell>],
+    ) -> PortResult<CopiedTable> {
         self.with_deadline(async {
             let mut client = self.checkout(&self.writer).await?;
-            let (copied, stored) = copy_in(&mut client, table, rows).await.map_err(|error| self.port_error(&error))?;
+            let (copied, stored) = copy_in(&mut client, table, rows)
+                .await
+                .map_err(|error| self.port_error(&error))?;
             *self.writer.lock().await = Some(client);
-            let unequal = rows.iter().zip(&stored).filter(|(row, stored)| row != stored).count() as u64;
+            let unequal = rows
+                .iter()
+                .zip(&stored)
+                .filter(|(row, stored)| row != stored)
+                .count() as u64;
             let known = rows.len() as u64 - copied;
             if stored.len() != rows.len() || unequal > known {
-                let why = format!("{} of {} rows of {} differ after copying", unequal, rows.len(), table.name);
-                return Err(PortError::Damaged { what: self.what(), why });
+                let why = format!(
+                    "{} of {} rows of {} differ after copying",
+                    unequal,
+                    rows.len(),
+                    table.name
+                );
+                return Err(PortError::Damaged {
+                    what: self.what(),
+                    why,
+                });
             }
-            Ok(CopiedTable { name: table.name.to_owned(), copied, same: known - unequal, different: unequal })
+            Ok(CopiedTable {
+                name: table.name.to_owned(),
+                copied,
+                same: known - unequal,
+                different: unequal,
+            })
         })
         .await
     }
 }
 
 /// Returns the number of new rows, and the rows that are now in the table.
-async fn copy_in(client: &mut Client, table: &Table, rows: &[Vec<Cell>]) -> Result<(u64, Vec<Vec<Cell>>), Error> {
-    let Table { name, columns, keys, .. } = table;
-    let key = columns.split(", ").take(*keys).collect::<Vec<_>>().join(", ");
+async fn copy_in(
+    client: &mut Client,
+    table: &Table,
+    rows: &[Vec<Cell>],
+) -> Result<(u64, Vec<Vec<Cell>>), Error> {
+    let Table {
+        name,
+        columns,
+        keys,
+        ..
+    } = table;
+    let key = columns
+        .split(", ")
+        .take(*keys)
+        .collect::<Vec<_>>()
+        .join(", ");
     let transaction = client.transaction().await?;
     let incoming = format!(
         "CREATE TEMPORARY TABLE incoming ON COMMIT DROP AS SELECT {columns} FROM {name} WITH NO DATA;
          ALTER TABLE incoming ADD COLUMN {POSITION_COLUMN} BIGINT"
     );
     transaction.batch_execute(&incoming).await?;
-    let mut sink = pin!(transaction.copy_in(&format!("COPY incoming ({columns}, {POSITION_COLUMN}) FROM STDIN")).await?);
+    let mut sink = pin!(
+        transaction
+            .copy_in(&format!(
+                "COPY incoming ({columns}, {POSITION_COLUMN}) FROM STDIN"
+            ))
+            .await?
+    );
     sink.send(Cursor::new(lines(rows))).await?;
     sink.as_mut().finish().await?;
-    let insert = format!("INSERT INTO {name} ({columns}) SELECT {columns} FROM incoming ON CONFLICT DO NOTHING");
+    let insert = format!(
+        "INSERT INTO {name} ({columns}) SELECT {columns} FROM incoming ON CONFLICT DO NOTHING"
+    );
     let copied = transaction.execute(&insert, &[]).await?;
-    let qualified: Vec<_> = columns.split(", ").map(|column| format!("t.{column}")).collect();
-    let stored = format!("SELECT {} FROM incoming JOIN {name} t USING ({key}) ORDER BY incoming.{POSITION_COLUMN}", qualified.join(", "));
-    let stored = transaction.query(&stored, &[]).await?.iter().map(cells).collect::<Result<_, _>>()?;
+    let qualified: Vec<_> = columns
+        .split(", ")
+        .map(|column| format!("t.{column}"))
+        .collect();
+    let stored = format!(
+        "SELECT {} FROM incoming JOIN {name} t USING ({key}) ORDER BY incoming.{POSITION_COLUMN}",
+        qualified.join(", ")
+    );
+    let stored = transaction
+        .query(&stored, &[])
+        .await?
+        .iter()
+        .map(cells)
+        .collect::<Result<_, _>>()?;
     transaction.commit().await?;
     Ok((copied, stored))
 }

@@ -29,11 +29,13 @@ pub struct PostgresSettings {
 }
 
 impl PostgresSettings {
-    /// Parses an address such as `postgresql://picket@db.example/picket`. Connections to another machine use TLS and verify the server's
-    /// name, unless the address contains `sslmode=disable`. Without `ca_file`, the client trusts the certificate authorities of the system.
+    /// Parses an address such as `postgresql://picket@db.example/picket`. Connections to another
+    /// machine use TLS and verify the server's name, unless the address contains `sslmode=disable`.
+    /// Without `ca_file`, the client trusts the certificate authorities of the system.
     ///
     /// # Errors
-    /// Returns the reason if the address or a file is invalid. The text never contains the address, which may hold a password.
+    /// Returns the reason if the address or a file is invalid. The text never contains the address,
+    /// which may hold a password.
     pub fn new(url: &str, password: Option<&str>, ca_file: Option<&Path>) -> Result<Self, String> {
         let mut config: Config = url.parse().map_err(|error| super::text_of(&error))?;
         if config.get_hosts().is_empty() {
@@ -42,19 +44,38 @@ impl PostgresSettings {
         if let Some(password) = password {
             config.password(password);
         }
-        config.application_name("picket").connect_timeout(CONNECT_TIMEOUT);
-        // By default, the client sends everything unencrypted if the server claims not to support TLS.
+        config
+            .application_name("picket")
+            .connect_timeout(CONNECT_TIMEOUT);
+        // By default, the client sends everything unencrypted if the server claims not to support
+        // TLS.
         if config.get_ssl_mode() == SslMode::Prefer {
-            config.ssl_mode(if config.get_hosts().iter().all(is_local) { SslMode::Disable } else { SslMode::Require });
+            config.ssl_mode(if config.get_hosts().iter().all(is_local) {
+                SslMode::Disable
+            } else {
+                SslMode::Require
+            });
         }
-        let tls = if config.get_ssl_mode() == SslMode::Disable { Tls::off() } else { Tls::new(ca_file)? };
-        Ok(Self { config, tls, creates_pgvector: false })
+        let tls = if config.get_ssl_mode() == SslMode::Disable {
+            Tls::off()
+        } else {
+            Tls::new(ca_file)?
+        };
+        Ok(Self {
+            config,
+            tls,
+            creates_pgvector: false,
+        })
     }
 
-    /// Creates the extension `vector` in the database if it is missing. Without this, the store uses the extension only if it is there.
+    /// Creates the extension `vector` in the database if it is missing. Without this, the store
+    /// uses the extension only if it is there.
     #[must_use]
     pub fn creating_pgvector(self) -> Self {
-        Self { creates_pgvector: true, ..self }
+        Self {
+            creates_pgvector: true,
+            ..self
+        }
     }
 
     /// Returns the hosts and the name of the database, without the password.
@@ -65,7 +86,14 @@ impl PostgresSettings {
             Host::Unix(folder) => folder.display().to_string(),
         };
         let hosts: Vec<_> = self.config.get_hosts().iter().map(host).collect();
-        format!("{}, database {}", hosts.join(", "), self.config.get_dbname().or_else(|| self.config.get_user()).unwrap_or("postgres"))
+        format!(
+            "{}, database {}",
+            hosts.join(", "),
+            self.config
+                .get_dbname()
+                .or_else(|| self.config.get_user())
+                .unwrap_or("postgres")
+        )
     }
 
     /// Connects to the server. The connection closes when the client is dropped.
@@ -80,7 +108,12 @@ impl PostgresSettings {
 fn is_local(host: &Host) -> bool {
     match host {
         Host::Unix(_) => true,
-        Host::Tcp(name) => name == "localhost" || name.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback()),
+        Host::Tcp(name) => {
+            name == "localhost"
+                || name
+                    .parse::<std::net::IpAddr>()
+                    .is_ok_and(|address| address.is_loopback())
+        }
     }
 }
 
@@ -97,18 +130,25 @@ impl Tls {
         let mut roots = RootCertStore::empty();
         let certificates = match ca_file {
             Some(file) => {
-                let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+                let read = CertificateDer::pem_file_iter(file)
+                    .and_then(Iterator::collect::<Result<Vec<_>, _>>);
                 read.map_err(|error| format!("{}: {error}", file.display()))?
             }
             None => rustls_native_certs::load_native_certs().certs,
         };
         let (added, _) = roots.add_parsable_certificates(certificates);
         if added == 0 {
-            return Err("found no CA certificate with which to verify the server's certificate".to_owned());
+            return Err(
+                "found no CA certificate with which to verify the server's certificate".to_owned(),
+            );
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-        let config = builder.map_err(|error| error.to_string())?.with_root_certificates(roots).with_no_client_auth();
+        let builder =
+            ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let config = builder
+            .map_err(|error| error.to_string())?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
         Ok(Self(Some(Arc::new(config))))
     }
 }
@@ -120,7 +160,9 @@ impl MakeTlsConnect<Socket> for Tls {
 
     fn make_tls_connect(&mut self, name: &str) -> io::Result<Handshake> {
         // The client also calls this function for connections without TLS.
-        let Some(config) = self.0.clone() else { return Ok(Handshake(None)) };
+        let Some(config) = self.0.clone() else {
+            return Ok(Handshake(None));
+        };
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
         Ok(Handshake(Some((config.into(), name))))
     }
@@ -136,8 +178,12 @@ impl TlsConnect<Socket> for Handshake {
 
     fn connect(self, socket: Socket) -> Self::Future {
         Box::pin(async move {
-            let (connector, name) = self.0.ok_or_else(|| io::Error::other("TLS is switched off"))?;
-            Ok(EncryptedStream(Box::new(connector.connect(name, socket).await?)))
+            let (connector, name) = self
+                .0
+                .ok_or_else(|| io::Error::other("TLS is switched off"))?;
+            Ok(EncryptedStream(Box::new(
+                connector.connect(name, socket).await?,
+            )))
         })
     }
 }
@@ -151,13 +197,21 @@ impl TlsStream for EncryptedStream {
 }
 
 impl AsyncRead for EncryptedStream {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_read(context, buffer)
     }
 }
 
 impl AsyncWrite for EncryptedStream {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.0).poll_write(context, bytes)
     }
 
@@ -179,14 +233,34 @@ mod tests {
         for (address, mode) in [
             ("postgresql://picket@db.example/picket", SslMode::Require),
             ("postgresql://picket@10.0.0.7/picket", SslMode::Require),
-            ("postgresql://picket@db.example/picket?sslmode=disable", SslMode::Disable),
+            (
+                "postgresql://picket@db.example/picket?sslmode=disable",
+                SslMode::Disable,
+            ),
             ("postgresql://picket@localhost/picket", SslMode::Disable),
-            ("postgresql://picket@127.0.0.1,db.example/picket", SslMode::Require),
-            ("postgresql://picket@%2Frun%2Fpostgresql/picket", SslMode::Disable),
+            (
+                "postgresql://picket@127.0.0.1,db.example/picket",
+                SslMode::Require,
+            ),
+            (
+                "postgresql://picket@%2Frun%2Fpostgresql/picket",
+                SslMode::Disable,
+            ),
         ] {
-            assert_eq!(PostgresSettings::new(address, None, None).unwrap().config.get_ssl_mode(), mode, "{address}");
+            assert_eq!(
+                PostgresSettings::new(address, None, None)
+                    .unwrap()
+                    .config
+                    .get_ssl_mode(),
+                mode,
+                "{address}"
+            );
         }
-        let Err(why) = PostgresSettings::new("postgresql://db.example/picket", None, Some(Path::new("/no/ca.pem"))) else {
+        let Err(why) = PostgresSettings::new(
+            "postgresql://db.example/picket",
+            None,
+            Some(Path::new("/no/ca.pem")),
+        ) else {
             panic!("a missing file was accepted")
         };
         assert!(why.contains("/no/ca.pem"), "{why}");

@@ -1,4 +1,5 @@
-//! Conformance tests for all implementations of the store. Some tests write from child processes and kill them.
+//! Conformance tests for all implementations of the store. Some tests write from child processes
+//! and kill them.
 
 use super::records::{START, decisions, entry, incident};
 use super::{documents, open};
@@ -16,7 +17,8 @@ const BATCH_SIZE: i64 = 10;
 const PLACE: &str = "PICKET_STORE_TEST_PLACE";
 const NUMBERS: &str = "PICKET_STORE_TEST_NUMBERS";
 
-/// Runs all conformance tests. `fresh` creates an empty store with the given name and returns its place.
+/// Runs all conformance tests. `fresh` creates an empty store with the given name and returns its
+/// place.
 pub async fn all(fresh: impl AsyncFn(&str) -> String) {
     two_processes_write_at_once(&fresh("together").await).await;
     accepted_batches_survive_kill(&fresh("killed").await).await;
@@ -39,7 +41,12 @@ struct Writer {
 impl Writer {
     fn start(place: &str, numbers: Range<i64>) -> Self {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "tests::conformance::writes_in_a_process_of_its_own", "--ignored", "--nocapture"])
+            .args([
+                "--exact",
+                "tests::conformance::writes_in_a_process_of_its_own",
+                "--ignored",
+                "--nocapture",
+            ])
             .env(PLACE, place)
             .env(NUMBERS, format!("{} {}", numbers.start, numbers.end))
             .stdout(Stdio::piped())
@@ -49,31 +56,54 @@ impl Writer {
         Self { child, output }
     }
 
-    /// Waits for the next accepted batch, and returns the number below which all decisions were accepted.
+    /// Waits for the next accepted batch, and returns the number below which all decisions were
+    /// accepted.
     fn accepted(&mut self) -> Option<i64> {
-        self.output.by_ref().map_while(Result::ok).find_map(|line| line.split_once("accepted ")?.1.parse().ok())
+        self.output
+            .by_ref()
+            .map_while(Result::ok)
+            .find_map(|line| line.split_once("accepted ")?.1.parse().ok())
     }
 }
 
 #[tokio::test]
 #[ignore = "the conformance suite starts it as a process"]
 async fn writes_in_a_process_of_its_own() {
-    let Ok(place) = std::env::var(PLACE) else { return };
-    let numbers: Vec<i64> = std::env::var(NUMBERS).unwrap().split(' ').map(|n| n.parse().unwrap()).collect();
+    let Ok(place) = std::env::var(PLACE) else {
+        return;
+    };
+    let numbers: Vec<i64> = std::env::var(NUMBERS)
+        .unwrap()
+        .split(' ')
+        .map(|n| n.parse().unwrap())
+        .collect();
     let store = open(&place);
     for first in (numbers[0]..numbers[1]).step_by(BATCH_SIZE as usize) {
-        store.write(&decisions(first..first + BATCH_SIZE)).await.unwrap();
+        store
+            .write(&decisions(first..first + BATCH_SIZE))
+            .await
+            .unwrap();
         println!("accepted {}", first + BATCH_SIZE);
     }
 }
 
 fn query() -> DecisionQuery {
-    DecisionQuery { since: Timestamp(0), state: None, agent: None, after: None, max: 10_000 }
+    DecisionQuery {
+        since: Timestamp(0),
+        state: None,
+        agent: None,
+        after: None,
+        max: 10_000,
+    }
 }
 
 async fn numbers(store: &impl Store) -> Vec<i64> {
     let stored = store.decisions(&query()).await.unwrap();
-    stored.iter().rev().map(|k| (k.decision.made_at.0 - START) / 60_000).collect()
+    stored
+        .iter()
+        .rev()
+        .map(|k| (k.decision.made_at.0 - START) / 60_000)
+        .collect()
 }
 
 async fn two_processes_write_at_once(place: &str) {
@@ -92,10 +122,15 @@ async fn accepted_batches_survive_kill(place: &str) {
     }
     writer.child.kill().unwrap();
     writer.child.wait().unwrap();
-    let accepted = std::iter::from_fn(|| writer.accepted()).last().unwrap_or(5 * BATCH_SIZE);
+    let accepted = std::iter::from_fn(|| writer.accepted())
+        .last()
+        .unwrap_or(5 * BATCH_SIZE);
     let stored = numbers(&open(place)).await;
     let count = stored.len() as i64;
-    assert!(count >= accepted, "{accepted} decisions were accepted, and {count} are there");
+    assert!(
+        count >= accepted,
+        "{accepted} decisions were accepted, and {count} are there"
+    );
     // The store contains only whole batches.
     assert_eq!((count % BATCH_SIZE, stored), (0, (0..count).collect()));
 }
@@ -105,12 +140,17 @@ async fn newer_states_replace_older_ones(place: &str) {
     let early = decisions(0..1);
     let mut later = entry(0);
     later.state = EntryState::Settled;
-    later.history.push((Timestamp(START + 1_000), EntryState::Settled));
+    later
+        .history
+        .push((Timestamp(START + 1_000), EntryState::Settled));
     for batch in [&early, &Batch::from_entries(&[later]), &early] {
         store.write(batch).await.unwrap();
     }
     let stored = store.decisions(&query()).await.unwrap();
-    assert_eq!(stored.iter().map(|k| k.decision.state).collect::<Vec<_>>(), [EntryState::Settled]);
+    assert_eq!(
+        stored.iter().map(|k| k.decision.state).collect::<Vec<_>>(),
+        [EntryState::Settled]
+    );
     // A new group of coordinators restarts the numbers of its entries.
     let mut again = entry(0);
     again.history[0].0 = Timestamp(START + 30_000);
@@ -123,19 +163,54 @@ async fn decisions_come_with_their_inputs(place: &str) {
     store.write(&decisions(1..3)).await.unwrap();
     let mut record = incident(1);
     let led_to_it = record.diagnosis.clone();
-    store.write(&Batch::from_incidents(std::slice::from_ref(&record))).await.unwrap();
+    store
+        .write(&Batch::from_incidents(std::slice::from_ref(&record)))
+        .await
+        .unwrap();
     // The store must ignore a diagnosis from after the decision.
     record.diagnosis.as_mut().unwrap().sentence = "it is over".into();
-    store.write(&Batch::from_incidents(std::slice::from_ref(&record))).await.unwrap();
-    let of_shadowed =
-        DecisionQuery { state: Some(EntryState::Shadowed), agent: Some(AgentKind::Sre), since: Timestamp(START + 60_000), ..query() };
+    store
+        .write(&Batch::from_incidents(std::slice::from_ref(&record)))
+        .await
+        .unwrap();
+    let of_shadowed = DecisionQuery {
+        state: Some(EntryState::Shadowed),
+        agent: Some(AgentKind::Sre),
+        since: Timestamp(START + 60_000),
+        ..query()
+    };
     let stored = store.decisions(&of_shadowed).await.unwrap();
-    let [second, first] = &stored[..] else { panic!("{stored:?}") };
+    let [second, first] = &stored[..] else {
+        panic!("{stored:?}")
+    };
     assert_eq!((&second.diagnosis, second.incident), (&None, None));
-    assert_eq!((&first.diagnosis, first.incident), (&led_to_it, Some((IncidentStatus::Resolved, record.incident.updated_at))));
-    assert_eq!(store.decisions(&DecisionQuery { agent: Some(AgentKind::FinOps), ..query() }).await.unwrap(), []);
-    let of = |id: Option<&str>| IncidentQuery { since: Timestamp(START), id: id.map(Into::into), after: None, max: 9 };
-    assert_eq!(store.incidents(&of(None)).await.unwrap(), std::slice::from_ref(&record));
+    assert_eq!(
+        (&first.diagnosis, first.incident),
+        (
+            &led_to_it,
+            Some((IncidentStatus::Resolved, record.incident.updated_at))
+        )
+    );
+    assert_eq!(
+        store
+            .decisions(&DecisionQuery {
+                agent: Some(AgentKind::FinOps),
+                ..query()
+            })
+            .await
+            .unwrap(),
+        []
+    );
+    let of = |id: Option<&str>| IncidentQuery {
+        since: Timestamp(START),
+        id: id.map(Into::into),
+        after: None,
+        max: 9,
+    };
+    assert_eq!(
+        store.incidents(&of(None)).await.unwrap(),
+        std::slice::from_ref(&record)
+    );
     assert_eq!(store.incidents(&of(Some("inc-1"))).await.unwrap(), [record]);
     assert_eq!(store.incidents(&of(Some("inc-2"))).await.unwrap(), []);
 }
@@ -144,12 +219,24 @@ async fn pages_are_complete(place: &str) {
     let store = open(place);
     // Twenty decisions have the same time.
     let mut entries: Vec<_> = (10..30).map(entry).collect();
-    entries.iter_mut().for_each(|entry| entry.history[0].0 = Timestamp(START + 3_600_000));
+    entries
+        .iter_mut()
+        .for_each(|entry| entry.history[0].0 = Timestamp(START + 3_600_000));
     store.write(&Batch::from_entries(&entries)).await.unwrap();
     let (mut after, mut seen) = (None, Vec::new());
     loop {
-        let page = store.decisions(&DecisionQuery { since: Timestamp(START + 3_600_000), after, max: 7, ..query() }).await.unwrap();
-        let Some(StoredDecision { decision, .. }) = page.last() else { break };
+        let page = store
+            .decisions(&DecisionQuery {
+                since: Timestamp(START + 3_600_000),
+                after,
+                max: 7,
+                ..query()
+            })
+            .await
+            .unwrap();
+        let Some(StoredDecision { decision, .. }) = page.last() else {
+            break;
+        };
         after = Some((decision.made_at, decision.id.clone()));
         seen.extend(page.into_iter().map(|stored| stored.decision.id));
     }
@@ -160,14 +247,29 @@ async fn pages_are_complete(place: &str) {
 async fn old_records_are_pruned(place: &str) {
     let store = open(place);
     let before = store.status().await.unwrap();
-    assert_eq!((before.schema, before.since, before.incidents.records), (NEWEST, Some(Timestamp(START)), 1));
+    assert_eq!(
+        (before.schema, before.since, before.incidents.records),
+        (NEWEST, Some(Timestamp(START)), 1)
+    );
     assert!(before.size_bytes > 0);
     // Removes everything except the twenty decisions at one o'clock.
-    let retention = Retention { decisions_ms: 1_000, incidents_ms: 1_000 };
-    let pruned = store.prune(&retention, Timestamp(START + 3_600_000)).await.unwrap();
-    assert_eq!((pruned.decisions, pruned.incidents), (before.decisions.records - 20, 1));
+    let retention = Retention {
+        decisions_ms: 1_000,
+        incidents_ms: 1_000,
+    };
+    let pruned = store
+        .prune(&retention, Timestamp(START + 3_600_000))
+        .await
+        .unwrap();
+    assert_eq!(
+        (pruned.decisions, pruned.incidents),
+        (before.decisions.records - 20, 1)
+    );
     let after = store.status().await.unwrap();
-    assert_eq!((after.decisions.records, after.decisions.oldest), (20, Some(Timestamp(START + 3_600_000))));
+    assert_eq!(
+        (after.decisions.records, after.decisions.oldest),
+        (20, Some(Timestamp(START + 3_600_000)))
+    );
     assert_eq!((after.incidents.records, after.incidents.oldest), (0, None));
 }
 

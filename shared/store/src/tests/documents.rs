@@ -2,14 +2,18 @@
 
 use super::open;
 use super::records::START;
-use crate::{Answer, Confirmation, Journal, NEWEST, Question, Retention, Store, StoreOwner, TeamDocument, supports};
+use crate::{
+    Answer, Confirmation, Journal, NEWEST, Question, Retention, Store, StoreOwner, TeamDocument,
+    supports,
+};
 use picket_core::ids::{DocumentId, Principal};
 use picket_core::time::Timestamp;
 use picket_diagnosis::team::{FoundPassage, ShortVector, TeamPassage, read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-const QUEUE: &str = "# Queue\n\n## QueueStuck\nDrain the letters by hand.\n\n## Contacts\nCall Ann.\n";
+const QUEUE: &str =
+    "# Queue\n\n## QueueStuck\nDrain the letters by hand.\n\n## Contacts\nCall Ann.\n";
 const ORDERS: &str = "# OrdersCrashLooping\nRoll back with `kubectl rollout undo`.\n";
 
 /// Returns a vector of the indexed dimension that points along one axis.
@@ -19,11 +23,19 @@ fn axis(number: usize) -> ShortVector {
     ShortVector::of(&vector)
 }
 
-/// Returns a document and its passages, whose embeddings point along consecutive axes starting at `axis_from`.
-pub fn sample_document(id: &str, text: &str, axis_from: Option<usize>) -> (TeamDocument, Vec<TeamPassage>) {
+/// Returns a document and its passages, whose embeddings point along consecutive axes starting at
+/// `axis_from`.
+pub fn sample_document(
+    id: &str,
+    text: &str,
+    axis_from: Option<usize>,
+) -> (TeamDocument, Vec<TeamPassage>) {
     let mut read = read(id, text).unwrap();
     if let Some(from) = axis_from {
-        read.passages.iter_mut().zip(from..).for_each(|(passage, number)| passage.embedding = Some(axis(number)));
+        read.passages
+            .iter_mut()
+            .zip(from..)
+            .for_each(|(passage, number)| passage.embedding = Some(axis(number)));
     }
     let document = TeamDocument {
         id: id.into(),
@@ -38,7 +50,10 @@ pub fn sample_document(id: &str, text: &str, axis_from: Option<usize>) -> (TeamD
 }
 
 fn headings(found: &[FoundPassage]) -> Vec<&str> {
-    found.iter().map(|found| found.passage.heading.as_str()).collect()
+    found
+        .iter()
+        .map(|found| found.passage.heading.as_str())
+        .collect()
 }
 
 /// Writes documents, opens the store again and searches it.
@@ -50,15 +65,36 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
     store.put_document(&orders, &of_orders).await.unwrap();
 
     let store = open(place);
-    assert_eq!(store.documents(&DocumentId::default(), 9).await.unwrap(), [queue.clone(), orders.clone()]);
-    assert_eq!(store.documents(&queue.id, 9).await.unwrap(), std::slice::from_ref(&orders));
+    assert_eq!(
+        store.documents(&DocumentId::default(), 9).await.unwrap(),
+        [queue.clone(), orders.clone()]
+    );
+    assert_eq!(
+        store.documents(&queue.id, 9).await.unwrap(),
+        std::slice::from_ref(&orders)
+    );
     // Keyword search. The cause is omitted because the document is unconfirmed.
-    let found = store.find_passages("the order service is crash looping", None).await.unwrap();
-    assert_eq!((headings(&found), found[0].passage.cause), (vec!["OrdersCrashLooping"], None));
-    let confirmed = TeamDocument { confirmed_by: Some("ann".into()), ..orders };
+    let found = store
+        .find_passages("the order service is crash looping", None)
+        .await
+        .unwrap();
+    assert_eq!(
+        (headings(&found), found[0].passage.cause),
+        (vec!["OrdersCrashLooping"], None)
+    );
+    let confirmed = TeamDocument {
+        confirmed_by: Some("ann".into()),
+        ..orders
+    };
     store.update_document(&confirmed).await.unwrap();
-    let found = store.find_passages("OrdersCrashLooping", None).await.unwrap();
-    assert_eq!((found[0].passage.cause, &found[0].passage.remedies), (of_orders[0].cause, &of_orders[0].remedies));
+    let found = store
+        .find_passages("OrdersCrashLooping", None)
+        .await
+        .unwrap();
+    assert_eq!(
+        (found[0].passage.cause, &found[0].passage.remedies),
+        (of_orders[0].cause, &of_orders[0].remedies)
+    );
     // Search by embedding only.
     let found = store.find_passages("", Some(&axis(0))).await.unwrap();
     assert_eq!(headings(&found), ["QueueStuck", "Contacts"]);
@@ -67,9 +103,26 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
     // A new version replaces all of the old one.
     let (shorter, passages) = sample_document("mail/queue", "# Queue\nIt is gone.\n", Some(7));
     store.put_document(&shorter, &passages).await.unwrap();
-    assert_eq!(headings(&store.find_passages("letters", Some(&axis(0))).await.unwrap()), ["Queue"]);
-    assert_eq!((store.remove_document(&queue.id).await.unwrap(), store.remove_document(&queue.id).await.unwrap()), (true, false));
-    assert_eq!(store.find_passages("queue", Some(&axis(7))).await.unwrap(), []);
+    assert_eq!(
+        headings(
+            &store
+                .find_passages("letters", Some(&axis(0)))
+                .await
+                .unwrap()
+        ),
+        ["Queue"]
+    );
+    assert_eq!(
+        (
+            store.remove_document(&queue.id).await.unwrap(),
+            store.remove_document(&queue.id).await.unwrap()
+        ),
+        (true, false)
+    );
+    assert_eq!(
+        store.find_passages("queue", Some(&axis(7))).await.unwrap(),
+        []
+    );
     assert_eq!(store.status().await.unwrap().documents.records, 1);
 }
 
@@ -77,15 +130,22 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
 pub async fn the_most_similar_of_many_are_found(place: &str) {
     let store = open(place);
     for number in 0..60 {
-        let (document, passages) = sample_document(&format!("many/{number:02}"), "# Note\nSomething.\n", Some(number * 5));
+        let (document, passages) = sample_document(
+            &format!("many/{number:02}"),
+            "# Note\nSomething.\n",
+            Some(number * 5),
+        );
         store.put_document(&document, &passages).await.unwrap();
     }
     let mut asked = vec![0.01; 384];
     (asked[100], asked[200]) = (1.0, 0.8);
     let asked = ShortVector::of(&asked);
     let found = open(place).find_passages("", Some(&asked)).await.unwrap();
-    let near: Vec<_> =
-        found.iter().filter(|f| f.passage.embedding.as_ref().unwrap().cosine(&asked) > 0.5).map(|f| f.document.as_str()).collect();
+    let near: Vec<_> = found
+        .iter()
+        .filter(|f| f.passage.embedding.as_ref().unwrap().cosine(&asked) > 0.5)
+        .map(|f| f.document.as_str())
+        .collect();
     assert_eq!(near, ["many/20", "many/40"]);
     assert!(found.len() <= 16);
 }
@@ -98,45 +158,86 @@ async fn upgrades_schema_for_documents() {
     old.write(&super::records::decisions(0..3)).await.unwrap();
     old.migrate(1).await.unwrap();
     let tables = rusqlite::Connection::open(&place).unwrap();
-    let has_documents: bool =
-        tables.query_row("SELECT EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'documents')", [], |row| row.get(0)).unwrap();
+    let has_documents: bool = tables
+        .query_row(
+            "SELECT EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'documents')",
+            [],
+            |row| row.get(0),
+        )
+        .unwrap();
     assert!(!has_documents);
 
     let store = open(&place);
     let (document, passages) = sample_document("mail/queue", QUEUE, None);
     store.put_document(&document, &passages).await.unwrap();
     let status = store.status().await.unwrap();
-    assert_eq!((status.schema, status.decisions.records, status.documents.records), (NEWEST, 3, 1));
+    assert_eq!(
+        (
+            status.schema,
+            status.decisions.records,
+            status.documents.records
+        ),
+        (NEWEST, 3, 1)
+    );
 }
 
 #[tokio::test]
 async fn confirmation_lasts_until_supported_actions_change() {
     let folder = tempfile::tempdir().unwrap();
-    let retention = Retention { decisions_ms: 1, incidents_ms: 1 };
+    let retention = Retention {
+        decisions_ms: 1,
+        incidents_ms: 1,
+    };
     let journal = Journal::new(folder.path().join("journal"), 1 << 20);
     let store = open(&folder.path().join("store.db").display().to_string());
     let reads = AtomicI64::new(START);
     let clock = move || Timestamp(reads.fetch_add(1, Ordering::Relaxed));
     // A signature here is the signer's name before the statement.
     let verify_signature = |statement: &[u8], signature: &str| match signature.split_once(' ') {
-        Some((name, signed)) if signed.as_bytes() == statement => {
-            Ok(if name == "ann" { Principal::Human(name.into()) } else { Principal::Gateway })
-        }
+        Some((name, signed)) if signed.as_bytes() == statement => Ok(if name == "ann" {
+            Principal::Human(name.into())
+        } else {
+            Principal::Gateway
+        }),
         _ => Err("the signature is not of this statement".to_owned()),
     };
-    let owner = StoreOwner::new(store, "here".into(), retention, journal, Arc::new(clock), Arc::new(verify_signature));
+    let owner = StoreOwner::new(
+        store,
+        "here".into(),
+        retention,
+        journal,
+        Arc::new(clock),
+        Arc::new(verify_signature),
+    );
     let put = async |text: &str| {
         let (document, passages) = sample_document("shop/orders", text, None);
         // The owner must ignore this field.
-        let document = TeamDocument { confirmed_by: Some("mallory".into()), ..document };
-        match owner.answer(&Question::PutDocument { document, passages }).await {
+        let document = TeamDocument {
+            confirmed_by: Some("mallory".into()),
+            ..document
+        };
+        match owner
+            .answer(&Question::PutDocument { document, passages })
+            .await
+        {
             Answer::Document { document } => document,
             other => panic!("{other:?}"),
         }
     };
-    let signed = |by: &str, confirmation: &Confirmation| format!("{by} {}", String::from_utf8(confirmation.statement()).unwrap());
-    let send =
-        async |confirmation: Confirmation, signature: String| owner.answer(&Question::ConfirmDocument { confirmation, signature }).await;
+    let signed = |by: &str, confirmation: &Confirmation| {
+        format!(
+            "{by} {}",
+            String::from_utf8(confirmation.statement()).unwrap()
+        )
+    };
+    let send = async |confirmation: Confirmation, signature: String| {
+        owner
+            .answer(&Question::ConfirmDocument {
+                confirmation,
+                signature,
+            })
+            .await
+    };
     let confirm = async |document: &TeamDocument, by: &str| {
         let confirmation = Confirmation::of(document);
         let signature = signed(by, &confirmation);
@@ -145,18 +246,45 @@ async fn confirmation_lasts_until_supported_actions_change() {
     let is_refused = |answer: Answer, because: &str| matches!(&answer, Answer::Failed { why } if why.contains(because));
 
     let first = put(ORDERS).await;
-    assert_eq!((first.confirmed_by.as_deref(), first.added_at), (None, Timestamp(START)));
-    assert!(is_refused(send(Confirmation::of(&first), String::new()).await, "not of this statement"));
-    assert!(is_refused(confirm(&first, "gateway").await, "is not a person"));
-    assert!(matches!(confirm(&first, "ann").await, Answer::Document { document } if document.confirmed_by.as_deref() == Some("ann")));
-    assert_eq!(put(&format!("{ORDERS}Then call Ann.\n")).await.confirmed_by.as_deref(), Some("ann"));
+    assert_eq!(
+        (first.confirmed_by.as_deref(), first.added_at),
+        (None, Timestamp(START))
+    );
+    assert!(is_refused(
+        send(Confirmation::of(&first), String::new()).await,
+        "not of this statement"
+    ));
+    assert!(is_refused(
+        confirm(&first, "gateway").await,
+        "is not a person"
+    ));
+    assert!(
+        matches!(confirm(&first, "ann").await, Answer::Document { document } if document.confirmed_by.as_deref() == Some("ann"))
+    );
+    assert_eq!(
+        put(&format!("{ORDERS}Then call Ann.\n"))
+            .await
+            .confirmed_by
+            .as_deref(),
+        Some("ann")
+    );
 
     let other = put("# OrdersOOMKilled\nIncrease the memory limit.\n").await;
     assert_eq!(other.confirmed_by, None);
     assert!(is_refused(confirm(&first, "ann").await, "changed"));
-    assert!(is_refused(send(Confirmation::of(&other), signed("ann", &Confirmation::of(&first))).await, "not of this statement"));
+    assert!(is_refused(
+        send(
+            Confirmation::of(&other),
+            signed("ann", &Confirmation::of(&first))
+        )
+        .await,
+        "not of this statement"
+    ));
     // The signature of the first version does not confirm the same text when it is added again.
     assert_eq!(put(ORDERS).await.confirmed_by, None);
     assert!(is_refused(confirm(&first, "ann").await, "changed"));
-    assert!(is_refused(confirm(&put("# Notes\nNothing.\n").await, "ann").await, "no action"));
+    assert!(is_refused(
+        confirm(&put("# Notes\nNothing.\n").await, "ann").await,
+        "no action"
+    ));
 }

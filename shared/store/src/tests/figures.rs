@@ -18,7 +18,10 @@ async fn measure(place: &str) {
     let store = open(place);
     let started = Instant::now();
     for first in (0..DECISIONS).step_by(BATCH_SIZE as usize) {
-        store.write(&decisions(first..first + BATCH_SIZE)).await.unwrap();
+        store
+            .write(&decisions(first..first + BATCH_SIZE))
+            .await
+            .unwrap();
     }
     let written_per_s = DECISIONS as f64 / started.elapsed().as_secs_f64();
     let bytes = store.status().await.unwrap().size_bytes as i64 / DECISIONS;
@@ -28,7 +31,13 @@ async fn measure(place: &str) {
         store.write(&Batch::from_incidents(some)).await.unwrap();
     }
     let incident_bytes = (store.status().await.unwrap().size_bytes - before) / 1_000;
-    let query = DecisionQuery { since: Timestamp(0), state: Some(EntryState::Shadowed), agent: None, after: None, max: 200 };
+    let query = DecisionQuery {
+        since: Timestamp(0),
+        state: Some(EntryState::Shadowed),
+        agent: None,
+        after: None,
+        max: 200,
+    };
     let mut times_ms = Vec::new();
     for _ in 0..QUERIES {
         let started = Instant::now();
@@ -37,7 +46,8 @@ async fn measure(place: &str) {
     }
     times_ms.sort_by(f64::total_cmp);
     println!(
-        "{}: {written_per_s:.0} decisions/s, {bytes} bytes a decision, {incident_bytes} bytes an incident, 200 decisions in {:.1} ms (p50)",
+        "{}: {written_per_s:.0} decisions/s, {bytes} bytes a decision, {incident_bytes} bytes an \
+         incident, 200 decisions in {:.1} ms (p50)",
         place.split(':').next().unwrap_or_default(),
         times_ms[QUERIES / 2]
     );
@@ -48,18 +58,31 @@ const DOCUMENTS: u64 = 2_000;
 
 /// Returns numbers that look random and are the same in each run.
 fn numbers(seed: u64) -> impl Iterator<Item = u64> {
-    std::iter::successors(Some(seed + 1), |n| Some(n.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407)))
-        .skip(3)
-        .map(|n| n >> 33)
+    std::iter::successors(Some(seed + 1), |n| {
+        Some(
+            n.wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1_442_695_040_888_963_407),
+        )
+    })
+    .skip(3)
+    .map(|n| n >> 33)
 }
 
 fn vector(seed: u64) -> ShortVector {
-    ShortVector::of(&numbers(seed).take(384).map(|n| (n % 2_001) as f32 - 1_000.0).collect::<Vec<_>>())
+    ShortVector::of(
+        &numbers(seed)
+            .take(384)
+            .map(|n| (n % 2_001) as f32 - 1_000.0)
+            .collect::<Vec<_>>(),
+    )
 }
 
 /// Returns sixty words. Few of them are frequent, as in a language.
 fn words(seed: u64) -> String {
-    numbers(seed).take(60).map(|n| format!("w{} ", 20_000 / (n % 20_000 + 1))).collect()
+    numbers(seed)
+        .take(60)
+        .map(|n| format!("w{} ", 20_000 / (n % 20_000 + 1)))
+        .collect()
 }
 
 async fn measure_documents(store: &impl Store, name: &str) {
@@ -90,13 +113,21 @@ async fn measure_documents(store: &impl Store, name: &str) {
     let mut times_ms = Vec::new();
     for seed in (0..QUERIES as u64).map(|n| n * 97) {
         let started = Instant::now();
-        let found = store.find_passages(&words(seed), Some(&vector(seed))).await.unwrap();
+        let found = store
+            .find_passages(&words(seed), Some(&vector(seed)))
+            .await
+            .unwrap();
         times_ms.push(started.elapsed().as_secs_f64() * 1_000.0);
-        assert!(found.iter().any(|found| found.passage.heading == format!("Alert{seed}")));
+        assert!(
+            found
+                .iter()
+                .any(|found| found.passage.heading == format!("Alert{seed}"))
+        );
     }
     times_ms.sort_by(f64::total_cmp);
     println!(
-        "{name}, {} passages: {per_s:.0} passages/s, {bytes} bytes a passage, a search in {:.0} ms (p50), {:.0} ms (slowest of {QUERIES})",
+        "{name}, {} passages: {per_s:.0} passages/s, {bytes} bytes a passage, a search in {:.0} \
+         ms (p50), {:.0} ms (slowest of {QUERIES})",
         DOCUMENTS * 10,
         times_ms[QUERIES / 2],
         times_ms[QUERIES - 1]
@@ -107,11 +138,21 @@ async fn measure_documents(store: &impl Store, name: &str) {
 #[ignore = "a measurement"]
 async fn figures_of_documents() {
     let folder = tempfile::tempdir().unwrap();
-    measure_documents(&open(&folder.path().join("store.db").display().to_string()), "SQLite").await;
+    measure_documents(
+        &open(&folder.path().join("store.db").display().to_string()),
+        "SQLite",
+    )
+    .await;
     let server = PostgresServer::start().await;
-    let settings = PostgresSettings::new(&server.database("documents").await, None, None).unwrap().creating_pgvector();
+    let settings = PostgresSettings::new(&server.database("documents").await, None, None)
+        .unwrap()
+        .creating_pgvector();
     let store = PostgresStore::new(settings, Arc::new(Timestamp::default));
-    let name = if store.status().await.unwrap().pgvector { "PostgreSQL with pgvector" } else { "PostgreSQL without pgvector" };
+    let name = if store.status().await.unwrap().pgvector {
+        "PostgreSQL with pgvector"
+    } else {
+        "PostgreSQL without pgvector"
+    };
     measure_documents(&store, name).await;
 }
 

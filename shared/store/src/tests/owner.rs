@@ -1,14 +1,19 @@
-//! Tests of the owner and the follower, with a fake ledger, a fake bus, and a database that stops and restarts.
+//! Tests of the owner and the follower, with a fake ledger, a fake bus, and a database that stops
+//! and restarts.
 
 use super::open;
 use super::records::{START, entry, incident};
 use super::server::PostgresServer;
 use crate::{Answer, Follower, Journal, Question, Retention, SqliteStore, Store, StoreOwner};
 use picket_core::action::Digest;
-use picket_core::coordination::{Answer as Decided, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage};
+use picket_core::coordination::{
+    Answer as Decided, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage,
+};
 use picket_core::ids::RequestId;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::ports::{Bus, Coordinator, Delivery, PortError, PortResult, Subscription, TopicValue};
+use picket_core::ports::{
+    Bus, Coordinator, Delivery, PortError, PortResult, Subscription, TopicValue,
+};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use std::path::Path;
@@ -24,11 +29,17 @@ struct Ledger {
 
 impl Coordinator for Ledger {
     async fn submit(&self, _: RequestId, _: Command) -> PortResult<Decided> {
-        Err(PortError::refused("the ledger", "the store changes nothing"))
+        Err(PortError::refused(
+            "the ledger",
+            "the store changes nothing",
+        ))
     }
 
     async fn status(&self) -> PortResult<CoordinatorStatus> {
-        Err(PortError::refused("the ledger", "the store does not ask for it"))
+        Err(PortError::refused(
+            "the ledger",
+            "the store does not ask for it",
+        ))
     }
 
     async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
@@ -38,9 +49,25 @@ impl Coordinator for Ledger {
     async fn watch(&self, revision: u64, _: u64) -> PortResult<WatchPage> {
         let newest = self.entries.len() as u64;
         let compacted = revision < self.changes_from || revision > newest;
-        let numbered = self.entries.iter().cloned().zip(1..).filter(|(_, number)| !compacted && *number > revision);
-        let changes = numbered.map(|(entry, revision)| LedgerChange { revision, entry, permit: None }).collect();
-        Ok(WatchPage { now: None, changes, revision: newest, compacted })
+        let numbered = self
+            .entries
+            .iter()
+            .cloned()
+            .zip(1..)
+            .filter(|(_, number)| !compacted && *number > revision);
+        let changes = numbered
+            .map(|(entry, revision)| LedgerChange {
+                revision,
+                entry,
+                permit: None,
+            })
+            .collect();
+        Ok(WatchPage {
+            now: None,
+            changes,
+            revision: newest,
+            compacted,
+        })
     }
 }
 
@@ -65,22 +92,55 @@ impl Bus for FakeBus {
     }
 
     async fn latest(&self, _: &str, since: u64) -> PortResult<Vec<TopicValue>> {
-        let words = self.0.iter().zip(1..).filter(|(_, revision)| *revision > since);
+        let words = self
+            .0
+            .iter()
+            .zip(1..)
+            .filter(|(_, revision)| *revision > since);
         let value = |record: &IncidentRecord| serde_json::to_vec(record).unwrap();
         let topic = |record: &IncidentRecord| IncidentRecord::topic(&record.incident.id);
-        Ok(words.map(|(record, revision)| TopicValue { topic: topic(record), value: value(record), revision }).collect())
+        Ok(words
+            .map(|(record, revision)| TopicValue {
+                topic: topic(record),
+                value: value(record),
+                revision,
+            })
+            .collect())
     }
 }
 
 fn new_owner<S: Store>(store: S, journal: &Path) -> StoreOwner<S> {
-    let retention = Retention { decisions_ms: 30 * DAY_MS, incidents_ms: 30 * DAY_MS };
-    let (journal, clock) = (Journal::new(journal, 1 << 20), Arc::new(|| Timestamp(START + DAY_MS)));
-    StoreOwner::new(store, "here".into(), retention, journal, clock, Arc::new(|_, _| Err("nobody confirms here".to_owned())))
+    let retention = Retention {
+        decisions_ms: 30 * DAY_MS,
+        incidents_ms: 30 * DAY_MS,
+    };
+    let (journal, clock) = (
+        Journal::new(journal, 1 << 20),
+        Arc::new(|| Timestamp(START + DAY_MS)),
+    );
+    StoreOwner::new(
+        store,
+        "here".into(),
+        retention,
+        journal,
+        clock,
+        Arc::new(|_, _| Err("nobody confirms here".to_owned())),
+    )
 }
 
 async fn acts<S: Store>(owner: &StoreOwner<S>) -> Vec<String> {
-    match owner.answer(&Question::ShadowedActs { since_ms: 2 * DAY_MS, agent: None, after: None }).await {
-        Answer::ShadowedActs { acts, next: None } => acts.iter().map(|act| format!("{} {}", act.id, act.instead)).collect(),
+    match owner
+        .answer(&Question::ShadowedActs {
+            since_ms: 2 * DAY_MS,
+            agent: None,
+            after: None,
+        })
+        .await
+    {
+        Answer::ShadowedActs { acts, next: None } => acts
+            .iter()
+            .map(|act| format!("{} {}", act.id, act.instead))
+            .collect(),
         other => panic!("{other:?}"),
     }
 }
@@ -88,14 +148,29 @@ async fn acts<S: Store>(owner: &StoreOwner<S>) -> Vec<String> {
 #[tokio::test]
 async fn keeps_decisions_after_ledger_compaction() {
     let folder = tempfile::tempdir().unwrap();
-    let store = SqliteStore::new(folder.path().join("store.db"), Arc::new(|| Timestamp(START)));
+    let store = SqliteStore::new(
+        folder.path().join("store.db"),
+        Arc::new(|| Timestamp(START)),
+    );
     let owner = new_owner(store, &folder.path().join("journal"));
     let mut follower = Follower::default();
-    let mut ledger = Ledger { entries: vec![entry(1), entry(2)], changes_from: 0 };
-    follower.step(&ledger, &FakeBus(vec![incident(2)]), &owner).await.unwrap();
+    let mut ledger = Ledger {
+        entries: vec![entry(1), entry(2)],
+        changes_from: 0,
+    };
+    follower
+        .step(&ledger, &FakeBus(vec![incident(2)]), &owner)
+        .await
+        .unwrap();
     // The ledger no longer has all changes since the last step.
-    ledger = Ledger { entries: vec![entry(3), entry(4), entry(5)], changes_from: 3 };
-    follower.step(&ledger, &FakeBus(vec![incident(2), incident(3)]), &owner).await.unwrap();
+    ledger = Ledger {
+        entries: vec![entry(3), entry(4), entry(5)],
+        changes_from: 3,
+    };
+    follower
+        .step(&ledger, &FakeBus(vec![incident(2), incident(3)]), &owner)
+        .await
+        .unwrap();
     let expected = [
         "act-0001-00000005 not known",
         "act-0001-00000004 not known",
@@ -114,32 +189,84 @@ async fn buffers_records_during_database_outage() {
     let mut owner = new_owner(open(&address), &folder.path().join("journal"));
     let mut follower = Follower::default();
     let words = FakeBus(vec![incident(2)]);
-    follower.step(&Ledger { entries: vec![entry(1)], changes_from: 0 }, &FakeBus(Vec::new()), &owner).await.unwrap();
+    follower
+        .step(
+            &Ledger {
+                entries: vec![entry(1)],
+                changes_from: 0,
+            },
+            &FakeBus(Vec::new()),
+            &owner,
+        )
+        .await
+        .unwrap();
     server.kill();
-    // The first step writes the records to the journal. The second step returns an error, because the store does not accept them.
-    let ledger = Ledger { entries: vec![entry(1), entry(2)], changes_from: 0 };
+    // The first step writes the records to the journal. The second step returns an error, because
+    // the store does not accept them.
+    let ledger = Ledger {
+        entries: vec![entry(1), entry(2)],
+        changes_from: 0,
+    };
     follower.step(&ledger, &words, &owner).await.unwrap();
     follower.step(&ledger, &words, &owner).await.unwrap_err();
-    let Answer::Status { status } = owner.answer(&Question::Status).await else { panic!("no status") };
-    assert!(status.waiting_bytes > 0 && status.store.is_none() && status.trouble.is_some(), "{status:?}");
+    let Answer::Status { status } = owner.answer(&Question::Status).await else {
+        panic!("no status")
+    };
+    assert!(
+        status.waiting_bytes > 0 && status.store.is_none() && status.trouble.is_some(),
+        "{status:?}"
+    );
     // The owner stops too. The ledger is empty when the owner starts again.
     drop(owner);
     server.restart().await;
     owner = new_owner(open(&address), &folder.path().join("journal"));
-    Follower::default().step(&Ledger { entries: Vec::new(), changes_from: 0 }, &FakeBus(Vec::new()), &owner).await.unwrap();
-    assert_eq!(acts(&owner).await, ["act-0001-00000002 it ended after 10 min, reason unknown", "act-0001-00000001 not known"]);
-    let Answer::Status { status } = owner.answer(&Question::Status).await else { panic!("no status") };
+    Follower::default()
+        .step(
+            &Ledger {
+                entries: Vec::new(),
+                changes_from: 0,
+            },
+            &FakeBus(Vec::new()),
+            &owner,
+        )
+        .await
+        .unwrap();
+    assert_eq!(
+        acts(&owner).await,
+        [
+            "act-0001-00000002 it ended after 10 min, reason unknown",
+            "act-0001-00000001 not known"
+        ]
+    );
+    let Answer::Status { status } = owner.answer(&Question::Status).await else {
+        panic!("no status")
+    };
     assert_eq!((status.waiting_bytes, status.trouble), (0, None));
 }
 
 #[tokio::test]
 async fn pruned_records_do_not_come_back() {
     let folder = tempfile::tempdir().unwrap();
-    let store = SqliteStore::new(folder.path().join("store.db"), Arc::new(|| Timestamp(START)));
+    let store = SqliteStore::new(
+        folder.path().join("store.db"),
+        Arc::new(|| Timestamp(START)),
+    );
     let owner = new_owner(store, &folder.path().join("journal"));
     let mut old = entry(1);
     old.history[0].0 = Timestamp(START - 40 * DAY_MS);
-    Follower::default().step(&Ledger { entries: vec![old, entry(2)], changes_from: 0 }, &FakeBus(Vec::new()), &owner).await.unwrap();
-    let Answer::Status { status } = owner.answer(&Question::Status).await else { panic!("no status") };
+    Follower::default()
+        .step(
+            &Ledger {
+                entries: vec![old, entry(2)],
+                changes_from: 0,
+            },
+            &FakeBus(Vec::new()),
+            &owner,
+        )
+        .await
+        .unwrap();
+    let Answer::Status { status } = owner.answer(&Question::Status).await else {
+        panic!("no status")
+    };
     assert_eq!(status.store.unwrap().decisions.records, 1);
 }

@@ -11,7 +11,10 @@ pub const START: i64 = 1_767_600_000_000;
 
 /// Returns an entry that an agent in Observe made in minute `n`.
 pub fn entry(n: i64) -> LedgerEntry {
-    let journaled: Value = serde_json::from_str(include_str!("../../../../tests/fixtures/stored/journal.json")).unwrap();
+    let journaled: Value = serde_json::from_str(include_str!(
+        "../../../../tests/fixtures/stored/journal.json"
+    ))
+    .unwrap();
     let mut proposal = journaled["proposal"].clone();
     proposal["incident"] = json!(format!("inc-{n}"));
     let at = START + n * 60_000;
@@ -29,7 +32,10 @@ pub fn decisions(numbers: Range<i64>) -> Batch {
 
 /// Returns the incident that led to entry `n`.
 pub fn incident(n: i64) -> IncidentRecord {
-    let mut record: IncidentRecord = serde_json::from_str(include_str!("../../../../tests/fixtures/stored/incident.json")).unwrap();
+    let mut record: IncidentRecord = serde_json::from_str(include_str!(
+        "../../../../tests/fixtures/stored/incident.json"
+    ))
+    .unwrap();
     record.incident.id = format!("inc-{n}").into();
     record.incident.opened_at.0 = START + n * 60_000 - 5_000;
     record.incident.updated_at.0 = START + n * 60_000 + 600_000;
@@ -38,5 +44,9 @@ pub fn incident(n: i64) -> IncidentRecord {
 }
 
 pub fn stored(n: i64) -> StoredDecision {
-    StoredDecision { decision: decisions(n..n + 1).decisions.remove(0), diagnosis: None, incident: None }
+    StoredDecision {
+        decision: decisions(n..n + 1).decisions.remove(0),
+        diagnosis: None,
+        incident: None,
+    }
 }

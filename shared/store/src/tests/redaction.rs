@@ -5,10 +5,16 @@ use picket_core::limits::{LimitRule, Violation};
 #[test]
 fn records_without_secrets_stay_as_they_are() {
     let record = incident(3);
-    assert_eq!(Batch::from_incidents(std::slice::from_ref(&record)).incidents, [record]);
+    assert_eq!(
+        Batch::from_incidents(std::slice::from_ref(&record)).incidents,
+        [record]
+    );
     let decision = decisions(3..4).decisions.remove(0);
     // The number in this id looks like a telephone number.
-    assert_eq!((decision.id.as_str(), &decision.proposal), ("act-0001-00000003", &entry(3).proposal));
+    assert_eq!(
+        (decision.id.as_str(), &decision.proposal),
+        ("act-0001-00000003", &entry(3).proposal)
+    );
 }
 
 #[test]
@@ -23,7 +29,11 @@ fn secrets_are_removed_from_every_text() {
     record.incident.anomalies[0].object = Some(secret.into());
     let mut entry = entry(1);
     entry.proposal.sentence = format!("because of {secret}");
-    entry.violations = vec![Violation { rule: LimitRule::Cooldown, invariant: None, reason: secret.into() }];
+    entry.violations = vec![Violation {
+        rule: LimitRule::Cooldown,
+        invariant: None,
+        reason: secret.into(),
+    }];
     let mut batch = Batch::from_entries(&[entry]);
     batch.incidents = Batch::from_incidents(&[record]).incidents;
     let text = serde_json::to_string(&batch).unwrap();

@@ -1,4 +1,5 @@
-//! A temporary PostgreSQL server for tests. It runs in its own folder, listens only on a socket there by default, and does not run as root.
+//! A temporary PostgreSQL server for tests. It runs in its own folder, listens only on a socket
+//! there by default, and does not run as root.
 
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
@@ -20,18 +21,27 @@ pub struct PostgresServer {
     port: u16,
 }
 
-/// Returns the path of a PostgreSQL program: from the folder in `PICKET_POSTGRES`, or else of the newest version that Debian installed. Their
-/// folders are not on the `PATH`.
+/// Returns the path of a PostgreSQL program: from the folder in `PICKET_POSTGRES`, or else of the
+/// newest version that Debian installed. Their folders are not on the `PATH`.
 fn program(name: &str) -> PathBuf {
     if let Some(folder) = option_env!("PICKET_POSTGRES") {
         return Path::new(folder).join("bin").join(name);
     }
-    let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().filter_map(Result::ok);
-    let mut found: Vec<_> = versions.map(|version| version.path().join("bin").join(name)).filter(|path| path.is_file()).collect();
+    let versions = std::fs::read_dir("/usr/lib/postgresql")
+        .into_iter()
+        .flatten()
+        .filter_map(Result::ok);
+    let mut found: Vec<_> = versions
+        .map(|version| version.path().join("bin").join(name))
+        .filter(|path| path.is_file())
+        .collect();
     found.sort();
-    let on_path =
-        std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).map(|folder| folder.join(name)).find(|p| p.is_file());
-    found.pop().or(on_path).expect("PostgreSQL is not installed: `apt-get install postgresql` (`cargo xtask test` does it)")
+    let on_path = std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default())
+        .map(|folder| folder.join(name))
+        .find(|p| p.is_file());
+    found.pop().or(on_path).expect(
+        "PostgreSQL is not installed: `apt-get install postgresql` (`cargo xtask test` does it)",
+    )
 }
 
 fn unprivileged(program: &Path, folder: &Path) -> Command {
@@ -51,7 +61,12 @@ impl PostgresServer {
     /// Starts a server that also listens on 127.0.0.1, with a certificate for this name.
     pub async fn start_with_tls(name: &str) -> Self {
         let certified = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
-        let settings = ["listen_addresses=127.0.0.1", "ssl=on", "ssl_cert_file=../server.pem", "ssl_key_file=../server.key"];
+        let settings = [
+            "listen_addresses=127.0.0.1",
+            "ssl=on",
+            "ssl_cert_file=../server.pem",
+            "ssl_key_file=../server.key",
+        ];
         Self::start_with(settings.map(str::to_owned).to_vec(), |folder| {
             std::fs::write(folder.join("server.pem"), certified.cert.pem()).unwrap();
             let key = folder.join("server.key");
@@ -71,15 +86,35 @@ impl PostgresServer {
         }
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o700)).unwrap();
         let made = unprivileged(&program("initdb"), path)
-            .args(["--username=picket", "--auth=trust", "--encoding=UTF8", "--locale=C.UTF-8", "--no-sync", "--pgdata"])
+            .args([
+                "--username=picket",
+                "--auth=trust",
+                "--encoding=UTF8",
+                "--locale=C.UTF-8",
+                "--no-sync",
+                "--pgdata",
+            ])
             .arg(path.join("data"))
             .output()
             .unwrap();
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        assert!(
+            made.status.success(),
+            "{}",
+            String::from_utf8_lossy(&made.stderr)
+        );
         prepare(path);
         // The port is also part of the socket's name, so it is needed without TCP too.
-        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let mut server = Self { child: Self::spawn(path, &settings, port), folder, settings, port };
+        let port = std::net::TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port();
+        let mut server = Self {
+            child: Self::spawn(path, &settings, port),
+            folder,
+            settings,
+            port,
+        };
         server.wait().await;
         server
     }
@@ -102,9 +137,17 @@ impl PostgresServer {
     async fn wait(&mut self) {
         let end = Instant::now() + READY;
         let mut beat = tokio::time::interval(Duration::from_millis(50));
-        while tokio_postgres::connect(&self.address("postgres"), NoTls).await.is_err() {
-            let log = || std::fs::read_to_string(self.folder.path().join("log")).unwrap_or_default();
-            assert!(Instant::now() < end && matches!(self.child.try_wait(), Ok(None)), "PostgreSQL does not answer: {}", log());
+        while tokio_postgres::connect(&self.address("postgres"), NoTls)
+            .await
+            .is_err()
+        {
+            let log =
+                || std::fs::read_to_string(self.folder.path().join("log")).unwrap_or_default();
+            assert!(
+                Instant::now() < end && matches!(self.child.try_wait(), Ok(None)),
+                "PostgreSQL does not answer: {}",
+                log()
+            );
             beat.tick().await;
         }
     }
@@ -115,7 +158,11 @@ impl PostgresServer {
     }
 
     fn address(&self, database: &str) -> String {
-        format!("postgresql://picket@{}:{}/{database}", self.folder.path().display().to_string().replace('/', "%2F"), self.port)
+        format!(
+            "postgresql://picket@{}:{}/{database}",
+            self.folder.path().display().to_string().replace('/', "%2F"),
+            self.port
+        )
     }
 
     pub const fn port(&self) -> u16 {
@@ -128,9 +175,14 @@ impl PostgresServer {
 
     /// Creates a database and returns its address.
     pub async fn database(&self, name: &str) -> String {
-        let (client, connection) = tokio_postgres::connect(&self.address("postgres"), NoTls).await.unwrap();
+        let (client, connection) = tokio_postgres::connect(&self.address("postgres"), NoTls)
+            .await
+            .unwrap();
         tokio::spawn(connection);
-        client.batch_execute(&format!("CREATE DATABASE {name}")).await.unwrap();
+        client
+            .batch_execute(&format!("CREATE DATABASE {name}"))
+            .await
+            .unwrap();
         self.address(name)
     }
 

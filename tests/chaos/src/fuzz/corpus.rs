@@ -40,9 +40,15 @@ fn facts() -> Value {
         kept_ready: Some(3),
         ..ServiceFacts::default()
     };
-    let services =
-        [("shop", "s1"), ("shop", "s2"), ("pay", "s3")].map(|(namespace, name)| (ServiceId::new("east", namespace, name), known.clone()));
-    let facts = ClusterFacts { cluster: "east".into(), observer_epoch: 1, seq: 1, services: services.into(), ..ClusterFacts::default() };
+    let services = [("shop", "s1"), ("shop", "s2"), ("pay", "s3")]
+        .map(|(namespace, name)| (ServiceId::new("east", namespace, name), known.clone()));
+    let facts = ClusterFacts {
+        cluster: "east".into(),
+        observer_epoch: 1,
+        seq: 1,
+        services: services.into(),
+        ..ClusterFacts::default()
+    };
     serde_json::to_value(facts).unwrap_or_default()
 }
 
@@ -63,40 +69,95 @@ fn claim() -> Value {
 pub fn requests() -> Vec<SampleRequest> {
     let human = Principal::Human("writer-0".into());
     let agent = Principal::Agent(AgentKind::Sre);
-    let (observer, actuator) = (Principal::Observer("east".into()), Principal::Actuator("east".into()));
-    let limits = serde_json::to_value(picket_core::limits::LimitRules::default()).unwrap_or_default();
+    let (observer, actuator) = (
+        Principal::Observer("east".into()),
+        Principal::Actuator("east".into()),
+    );
+    let limits =
+        serde_json::to_value(picket_core::limits::LimitRules::default()).unwrap_or_default();
     let commands = [
-        (&agent, json!({"command": "propose", "proposal": proposal()})),
-        (&agent, json!({"command": "refresh", "entry": "act-1", "digest": DIGEST, "evidence_echo": 1_000})),
-        (&human, json!({"command": "approve", "entry": "act-1", "digest": DIGEST, "stop_epoch": 0})),
-        (&human, json!({"command": "deny", "entry": "act-1", "why": "no"})),
+        (
+            &agent,
+            json!({"command": "propose", "proposal": proposal()}),
+        ),
+        (
+            &agent,
+            json!({"command": "refresh", "entry": "act-1", "digest": DIGEST, "evidence_echo": 1_000}),
+        ),
+        (
+            &human,
+            json!({"command": "approve", "entry": "act-1", "digest": DIGEST, "stop_epoch": 0}),
+        ),
+        (
+            &human,
+            json!({"command": "deny", "entry": "act-1", "why": "no"}),
+        ),
         (&observer, json!({"command": "register"})),
-        (&observer, json!({"command": "post_facts", "facts": facts()})),
+        (
+            &observer,
+            json!({"command": "post_facts", "facts": facts()}),
+        ),
         (&actuator, json!({"command": "claim", "claim": claim()})),
         (
             &actuator,
             json!({"command": "report", "entry": "act-1", "actuator_epoch": 2, "report": {"report": "applied", "receipt": receipt()}}),
         ),
-        (&actuator, json!({"command": "fence_raised", "actuator_epoch": 2, "stop_epoch": 1})),
-        (&observer, json!({"command": "grade", "entry": "act-1", "observer_epoch": 1, "outcome": {"outcome": "recovered", "why": "yes"}})),
-        (&human, json!({"command": "undo", "entry": "act-1", "stop_epoch": 0})),
-        (&human, json!({"command": "resolve", "entry": "act-1", "resolution": {"undo": {"stop_epoch": 0}}})),
+        (
+            &actuator,
+            json!({"command": "fence_raised", "actuator_epoch": 2, "stop_epoch": 1}),
+        ),
+        (
+            &observer,
+            json!({"command": "grade", "entry": "act-1", "observer_epoch": 1, "outcome": {"outcome": "recovered", "why": "yes"}}),
+        ),
+        (
+            &human,
+            json!({"command": "undo", "entry": "act-1", "stop_epoch": 0}),
+        ),
+        (
+            &human,
+            json!({"command": "resolve", "entry": "act-1", "resolution": {"undo": {"stop_epoch": 0}}}),
+        ),
         (&human, json!({"command": "stop", "keep_undos": true})),
         (&human, json!({"command": "resume", "stop_epoch": 1})),
-        (&human, json!({"command": "set_phase", "agent": "sre", "phase": "autonomous", "stop_epoch": 0, "why": "test"})),
-        (&human, json!({"command": "report_violation", "invariant": "I4", "agent": "sre", "detail": "seen"})),
-        (&human, json!({"command": "acquire_lease", "scopes": ["cluster:east", "ext:a/b", "ns:east/shop"], "ttl_ms": 1_000})),
-        (&human, json!({"command": "queue_lease", "scopes": ["ext:a/b"], "ttl_ms": 1_000, "priority": "containment"})),
-        (&human, json!({"command": "renew_lease", "scope": "ext:a/b", "token": 3, "ttl_ms": 1_000})),
-        (&human, json!({"command": "release_lease", "scope": "ext:a/b", "token": 3})),
-        (&human, json!({"command": "forget_answers", "requests": ["r1", "r2"]})),
+        (
+            &human,
+            json!({"command": "set_phase", "agent": "sre", "phase": "autonomous", "stop_epoch": 0, "why": "test"}),
+        ),
+        (
+            &human,
+            json!({"command": "report_violation", "invariant": "I4", "agent": "sre", "detail": "seen"}),
+        ),
+        (
+            &human,
+            json!({"command": "acquire_lease", "scopes": ["cluster:east", "ext:a/b", "ns:east/shop"], "ttl_ms": 1_000}),
+        ),
+        (
+            &human,
+            json!({"command": "queue_lease", "scopes": ["ext:a/b"], "ttl_ms": 1_000, "priority": "containment"}),
+        ),
+        (
+            &human,
+            json!({"command": "renew_lease", "scope": "ext:a/b", "token": 3, "ttl_ms": 1_000}),
+        ),
+        (
+            &human,
+            json!({"command": "release_lease", "scope": "ext:a/b", "token": 3}),
+        ),
+        (
+            &human,
+            json!({"command": "forget_answers", "requests": ["r1", "r2"]}),
+        ),
         (
             &human,
             json!({"command": "set_policy", "policy": {"version": 1, "limits": limits, "approval_severities": [1, 2], "caps": [
                 {"agent": "sre", "kind": "rollout_restart", "cluster": "east", "namespace": "shop", "at_most": "assist"},
             ]}}),
         ),
-        (&human, json!({"command": "restart_evidence", "agent": "sre", "why": "new model"})),
+        (
+            &human,
+            json!({"command": "restart_evidence", "agent": "sre", "why": "new model"}),
+        ),
         (
             &actuator,
             json!({"command": "upload_journal", "actuator_epoch": 2, "last": true, "acts": [
@@ -106,13 +167,22 @@ pub fn requests() -> Vec<SampleRequest> {
                 },
             ]}),
         ),
-        (&human, json!({"command": "waive_journal", "cluster": "east", "why": "lost"})),
+        (
+            &human,
+            json!({"command": "waive_journal", "cluster": "east", "why": "lost"}),
+        ),
         (&human, json!({"command": "backup_taken", "revision": 3})),
-        (&human, json!({"command": "retire_cluster", "cluster": "west", "why": "gone"})),
+        (
+            &human,
+            json!({"command": "retire_cluster", "cluster": "west", "why": "gone"}),
+        ),
     ];
     let numbered = (0..).zip(commands);
     numbered
-        .map(|(n, (by, command))| SampleRequest { by: by.clone(), request: json!({"request_id": format!("r{n}"), "command": command}) })
+        .map(|(n, (by, command))| SampleRequest {
+            by: by.clone(),
+            request: json!({"request_id": format!("r{n}"), "command": command}),
+        })
         .collect()
 }
 

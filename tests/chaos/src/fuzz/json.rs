@@ -96,8 +96,13 @@ fn rare(rng: &mut ChaCha8Rng, old: &Value) -> Value {
 }
 
 fn nested(rng: &mut ChaCha8Rng) -> Value {
-    (0..rng.random_range(1..NESTED_MAX))
-        .fold(json!(1), |inner, _| if rng.random_bool(0.5) { json!([inner]) } else { json!({ "a": inner }) })
+    (0..rng.random_range(1..NESTED_MAX)).fold(json!(1), |inner, _| {
+        if rng.random_bool(0.5) {
+            json!([inner])
+        } else {
+            json!({ "a": inner })
+        }
+    })
 }
 
 /// Changes one node of `tree`. It may be replaced by a part of `other`.
@@ -119,14 +124,19 @@ pub fn change(tree: &mut Value, other: &Value, rng: &mut ChaCha8Rng) {
                 items.extend(std::iter::repeat_n(first, copies));
             }
             Value::Object(fields) => {
-                let name = fields.keys().nth(rng.random_range(0..fields.len().max(1))).cloned();
+                let name = fields
+                    .keys()
+                    .nth(rng.random_range(0..fields.len().max(1)))
+                    .cloned();
                 name.and_then(|name| fields.remove(&name));
             }
             other => *other = nested(rng),
         },
         8 => match place {
             Value::Array(items) => drop(items.pop()),
-            Value::Object(fields) => drop(fields.insert(format!("k{}", rng.random::<u8>()), scalar(rng))),
+            Value::Object(fields) => {
+                drop(fields.insert(format!("k{}", rng.random::<u8>()), scalar(rng)))
+            }
             other => *other = Value::Object(Map::new()),
         },
         _ => *place = nested(rng),

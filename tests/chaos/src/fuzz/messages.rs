@@ -5,7 +5,10 @@ use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use openraft::testing::log_id;
 use openraft::{BasicNode, EntryPayload, Membership};
 use picket_coordinator::raft::wire::{ForwardHeader, Greeting, SnapshotHeader, call_kind};
-use picket_coordinator::raft::{EncodedRequest, Entry, LogCommand, LogId, SnapshotMeta, StoredMembership, TypeConfig, Vote, codec};
+use picket_coordinator::raft::{
+    EncodedRequest, Entry, LogCommand, LogId, SnapshotMeta, StoredMembership, TypeConfig, Vote,
+    codec,
+};
 use picket_coordinator_transport::frame;
 use picket_core::ids::Principal;
 use picket_core::time::Timestamp;
@@ -29,7 +32,9 @@ fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 fn members() -> Option<Membership<u64, BasicNode>> {
-    let nodes: BTreeMap<_, _> = (1..=3).map(|n| (n, BasicNode::new(format!("node-{n}:1")))).collect();
+    let nodes: BTreeMap<_, _> = (1..=3)
+        .map(|n| (n, BasicNode::new(format!("node-{n}:1"))))
+        .collect();
     Membership::new(vec![BTreeSet::from([1, 2, 3])], nodes).ok()
 }
 
@@ -37,14 +42,31 @@ fn append(leader: u64, term: u64, before: LogId) -> Vec<u8> {
     let id = |index| log_id::<TypeConfig>(term, leader, index);
     let commands = super::requests().into_iter().take(4).filter_map(|sample| {
         let encoded = EncodedRequest::read(sample.request.to_string().into()).ok()?;
-        Some(EntryPayload::Normal(LogCommand::new(sample.by, encoded, None, Timestamp(1)).ok()?))
+        Some(EntryPayload::Normal(
+            LogCommand::new(sample.by, encoded, None, Timestamp(1)).ok()?,
+        ))
     });
     let payloads = commands.chain(members().map(EntryPayload::Membership));
     let mut entries = vec![Entry::new_blank(id(before.index + 1))];
-    entries.extend((before.index + 2..).zip(payloads).map(|(index, payload)| Entry { log_id: id(index), payload }));
+    entries.extend(
+        (before.index + 2..)
+            .zip(payloads)
+            .map(|(index, payload)| Entry {
+                log_id: id(index),
+                payload,
+            }),
+    );
     let vote = Vote::new_committed(term, leader);
     let mut bytes = Vec::new();
-    let _ = codec::put_append(&mut bytes, &AppendEntriesRequest { vote, prev_log_id: Some(before), leader_commit: Some(before), entries });
+    let _ = codec::put_append(
+        &mut bytes,
+        &AppendEntriesRequest {
+            vote,
+            prev_log_id: Some(before),
+            leader_commit: Some(before),
+            entries,
+        },
+    );
     bytes
 }
 
@@ -52,28 +74,79 @@ fn append(leader: u64, term: u64, before: LogId) -> Vec<u8> {
 #[must_use]
 pub fn messages(node: u64, term: u64) -> Vec<Message> {
     let before = log_id::<TypeConfig>(term.saturating_sub(1), node, 9);
-    let membership = StoredMembership::new(Some(log_id::<TypeConfig>(0, node, 0)), members().unwrap_or_default());
+    let membership = StoredMembership::new(
+        Some(log_id::<TypeConfig>(0, node, 0)),
+        members().unwrap_or_default(),
+    );
     let state = serde_json::to_vec(&State::new(crate::node::settings())).unwrap_or_default();
     let head = SnapshotHeader {
         vote: Vote::new_committed(term, node),
-        meta: SnapshotMeta { last_log_id: Some(before), last_membership: membership },
+        meta: SnapshotMeta {
+            last_log_id: Some(before),
+            last_membership: membership,
+        },
         len_bytes: state.len() as u64,
     };
-    let vote = encode(&VoteRequest::<TypeConfig>::new(Vote::new(term, node), Some(before)));
-    let transfer = encode(&TransferLeaderRequest::<TypeConfig>::new(Vote::new_committed(term, node), 1, Some(before)));
-    let mut forward = encode(&ForwardHeader { principal: Principal::Human("kim".into()) });
-    forward.extend(super::requests().into_iter().nth(16).map(|sample| sample.request.to_string().into_bytes()).unwrap_or_default());
+    let vote = encode(&VoteRequest::<TypeConfig>::new(
+        Vote::new(term, node),
+        Some(before),
+    ));
+    let transfer = encode(&TransferLeaderRequest::<TypeConfig>::new(
+        Vote::new_committed(term, node),
+        1,
+        Some(before),
+    ));
+    let mut forward = encode(&ForwardHeader {
+        principal: Principal::Human("kim".into()),
+    });
+    forward.extend(
+        super::requests()
+            .into_iter()
+            .nth(16)
+            .map(|sample| sample.request.to_string().into_bytes())
+            .unwrap_or_default(),
+    );
     vec![
-        Message { kind: call_kind::APPEND, body: append(node, term, before) },
-        Message { kind: call_kind::VOTE, body: vote.clone() },
-        Message { kind: call_kind::PRE_VOTE, body: vote },
-        Message { kind: call_kind::TRANSFER_LEADER, body: transfer },
-        Message { kind: call_kind::READ_INDEX, body: Vec::new() },
-        Message { kind: call_kind::FORWARD, body: forward },
-        Message { kind: call_kind::SNAPSHOT_BEGIN, body: serde_json::to_vec(&head).unwrap_or_default() },
-        Message { kind: call_kind::SNAPSHOT_CHUNK, body: state },
-        Message { kind: call_kind::SNAPSHOT_END, body: Vec::new() },
-        Message { kind: call_kind::MEMBERS, body: Vec::new() },
+        Message {
+            kind: call_kind::APPEND,
+            body: append(node, term, before),
+        },
+        Message {
+            kind: call_kind::VOTE,
+            body: vote.clone(),
+        },
+        Message {
+            kind: call_kind::PRE_VOTE,
+            body: vote,
+        },
+        Message {
+            kind: call_kind::TRANSFER_LEADER,
+            body: transfer,
+        },
+        Message {
+            kind: call_kind::READ_INDEX,
+            body: Vec::new(),
+        },
+        Message {
+            kind: call_kind::FORWARD,
+            body: forward,
+        },
+        Message {
+            kind: call_kind::SNAPSHOT_BEGIN,
+            body: serde_json::to_vec(&head).unwrap_or_default(),
+        },
+        Message {
+            kind: call_kind::SNAPSHOT_CHUNK,
+            body: state,
+        },
+        Message {
+            kind: call_kind::SNAPSHOT_END,
+            body: Vec::new(),
+        },
+        Message {
+            kind: call_kind::MEMBERS,
+            body: Vec::new(),
+        },
     ]
 }
 
@@ -91,5 +164,13 @@ pub fn frame(call: u64, kind: u8, body: &[u8]) -> Vec<u8> {
 /// Returns the first frame of a connection between nodes.
 #[must_use]
 pub fn greeting(from: u64, to: u64, settings: &str) -> Vec<u8> {
-    frame(0, call_kind::GREET, &encode(&Greeting { from, to, settings: settings.to_owned() }))
+    frame(
+        0,
+        call_kind::GREET,
+        &encode(&Greeting {
+            from,
+            to,
+            settings: settings.to_owned(),
+        }),
+    )
 }

@@ -22,6 +22,7 @@ pub const SEEDS: [u64; 3] = [1, 2, 3];
 /// Returns the fixed seeds and a random one.
 #[must_use]
 pub fn seeds() -> Vec<u64> {
-    let fresh = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0)).random_range(0..1 << 40);
+    let fresh = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0))
+        .random_range(0..1 << 40);
     SEEDS.into_iter().chain([fresh]).collect()
 }

@@ -17,7 +17,9 @@ pub struct Mutator {
 impl Mutator {
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self { rng: ChaCha8Rng::seed_from_u64(seed) }
+        Self {
+            rng: ChaCha8Rng::seed_from_u64(seed),
+        }
     }
 
     /// Picks a random element.
@@ -47,7 +49,9 @@ impl Mutator {
                 }
                 2 => {
                     if let Some(byte) = bytes.get_mut(at) {
-                        *byte = *[0, 0xff, 0x7f, 0x80, b'"', b'{', b'['].get(self.rng.random_range(0..7)).unwrap_or(&0);
+                        *byte = *[0, 0xff, 0x7f, 0x80, b'"', b'{', b'[']
+                            .get(self.rng.random_range(0..7))
+                            .unwrap_or(&0);
                     }
                 }
                 3 => {
@@ -66,10 +70,16 @@ impl Mutator {
                 }
                 6 => {
                     // Overwrite a number, which is often a length field.
-                    let value = *[0_u64, 1, 0x7fff_ffff, 0xffff_ffff, u64::MAX, 1 << 40].get(self.rng.random_range(0..6)).unwrap_or(&0);
+                    let value = *[0_u64, 1, 0x7fff_ffff, 0xffff_ffff, u64::MAX, 1 << 40]
+                        .get(self.rng.random_range(0..6))
+                        .unwrap_or(&0);
                     let width = *[1, 2, 4, 8].get(self.rng.random_range(0..4)).unwrap_or(&4);
                     let end = (at + width).min(bytes.len());
-                    let value = if self.rng.random_bool(0.5) { value.to_le_bytes() } else { value.to_be_bytes() };
+                    let value = if self.rng.random_bool(0.5) {
+                        value.to_le_bytes()
+                    } else {
+                        value.to_be_bytes()
+                    };
                     bytes[at..end].copy_from_slice(&value[..end - at]);
                 }
                 _ => {
@@ -89,6 +99,10 @@ impl Mutator {
             json::change(&mut tree, other, &mut self.rng);
         }
         let bytes = tree.to_string().into_bytes();
-        if self.rng.random_bool(0.1) { self.bytes(&bytes, &[]) } else { bytes }
+        if self.rng.random_bool(0.1) {
+            self.bytes(&bytes, &[])
+        } else {
+            bytes
+        }
     }
 }

@@ -14,7 +14,11 @@ impl Panics {
         let panics = Self::default();
         let shared = panics.clone();
         panic::set_hook(Box::new(move |info| {
-            shared.0.lock().unwrap_or_else(PoisonError::into_inner).push(info.to_string());
+            shared
+                .0
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(info.to_string());
         }));
         panics
     }
@@ -22,6 +26,9 @@ impl Panics {
     /// Returns the panics recorded so far.
     #[must_use]
     pub fn recorded(&self) -> Vec<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }

@@ -15,13 +15,27 @@ use crate::work::{after_value, writes_of};
 
 /// Reads the targets, writes the journal and the audit record, and sends the claim.
 pub fn prepare(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> bool {
-    let (epoch, idle) = (s.actuators[actuator].epoch, s.actuators[actuator].job.is_none());
-    let Some(entry) = s.coordinator.entries[slot as usize].filter(|e| e.state == EntryState::Permitted) else { return false };
+    let (epoch, idle) = (
+        s.actuators[actuator].epoch,
+        s.actuators[actuator].job.is_none(),
+    );
+    let Some(entry) =
+        s.coordinator.entries[slot as usize].filter(|e| e.state == EntryState::Permitted)
+    else {
+        return false;
+    };
     if epoch == 0 || !idle || !is_applicable(setup, s, slot) {
         return false;
     }
     let before: [Reading; SINKS] = std::array::from_fn(|i| s.sinks[i].read());
-    let job = Job { id: entry.id, epoch, token: entry.token, before, returned: 0, stage: Stage::Sent };
+    let job = Job {
+        id: entry.id,
+        epoch,
+        token: entry.token,
+        before,
+        returned: 0,
+        stage: Stage::Sent,
+    };
     s.actuators[actuator].job = Some(job);
     if entry.id.restore_epoch == 0 && setup.bounds.restores > 0 && !is_undo(slot) {
         s.actuators[actuator].journal |= 1 << slot;
@@ -29,7 +43,12 @@ pub fn prepare(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> bool 
     if setup.rules.has(Rule::AuditFirst) {
         s.truth.audited[entry.id.restore_epoch as usize] |= 1 << slot;
     }
-    s.network.send(Message::Claim { id: entry.id, epoch, token: entry.token, before });
+    s.network.send(Message::Claim {
+        id: entry.id,
+        epoch,
+        token: entry.token,
+        before,
+    });
     true
 }
 
@@ -43,7 +62,10 @@ fn is_applicable(setup: &Setup, s: &State, slot: u8) -> bool {
     let parent = s.coordinator.entries[parent_of(slot) as usize].map(|p| p.id);
     let left = |sink: u8| {
         let target = s.sinks[sink as usize];
-        let stamped = target.stamp.zip(parent).is_some_and(|(stamp, p)| stamp.looks_like(p, setup.rules));
+        let stamped = target
+            .stamp
+            .zip(parent)
+            .is_some_and(|(stamp, p)| stamp.looks_like(p, setup.rules));
         stamped && Some(target.content) == after_value(setup, s, parent_of(slot), sink)
     };
     !setup.rules.has(Rule::M5) || writes.all(|w| left(w.sink))
@@ -51,16 +73,24 @@ fn is_applicable(setup: &Setup, s: &State, slot: u8) -> bool {
 
 /// Makes the audit record durable late, if `AuditFirst` is off.
 pub fn audit_late(setup: &Setup, s: &mut State, actuator: usize) -> bool {
-    let Some(job) = s.actuators[actuator].job.filter(|_| !setup.rules.has(Rule::AuditFirst)) else { return false };
+    let Some(job) = s.actuators[actuator]
+        .job
+        .filter(|_| !setup.rules.has(Rule::AuditFirst))
+    else {
+        return false;
+    };
     s.truth.audited[job.id.restore_epoch as usize] |= 1 << job.id.slot;
     true
 }
 
 /// Drops a claim that can no longer be granted.
 pub fn give_up(setup: &Setup, s: &mut State, actuator: usize) -> bool {
-    let Some(job) = s.actuators[actuator].job.filter(|j| j.stage == Stage::Sent) else { return false };
+    let Some(job) = s.actuators[actuator].job.filter(|j| j.stage == Stage::Sent) else {
+        return false;
+    };
     let granted = s.truth.claimed_by[job.id.restore_epoch as usize][job.id.slot as usize] != 0;
-    let hopeless = find(setup, s, job.id).is_none_or(|e| e.state != EntryState::Permitted || e.token != job.token);
+    let hopeless = find(setup, s, job.id)
+        .is_none_or(|e| e.state != EntryState::Permitted || e.token != job.token);
     if granted || !hopeless {
         return false;
     }
@@ -85,20 +115,26 @@ pub fn crash(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 /// Returns true if a write of the entry may still be in flight, as far as the ledger knows.
 fn needs_proof(setup: &Setup, s: &State, id: Id) -> bool {
     let unfenced = |e: crate::coordinator::Entry| e.claim.is_some() && !e.fenced;
-    find(setup, s, id).is_some_and(|e| unfenced(e) && (e.state == EntryState::Claimed || setup.rules.has(Rule::Succession)))
+    find(setup, s, id).is_some_and(|e| {
+        unfenced(e) && (e.state == EntryState::Claimed || setup.rules.has(Rule::Succession))
+    })
 }
 
 /// Registers a new or restarted process as the current actuator. It proves the claim in its journal
 /// and never writes it again.
 pub fn register(setup: &Setup, s: &mut State, actuator: usize) -> bool {
-    if s.counts.registrations == setup.bounds.registrations || s.actuators[actuator].epoch == s.coordinator.actuator_epoch {
+    if s.counts.registrations == setup.bounds.registrations
+        || s.actuators[actuator].epoch == s.coordinator.actuator_epoch
+    {
         return false;
     }
     s.counts.registrations += 1;
     let epoch = authority::register_actuator(setup, s);
     s.actuators[actuator].epoch = epoch;
     if let Some(mut job) = s.actuators[actuator].job.take() {
-        let granted = find(setup, s, job.id).and_then(|e| e.claim).filter(|c| c.epoch != job.epoch);
+        let granted = find(setup, s, job.id)
+            .and_then(|e| e.claim)
+            .filter(|c| c.epoch != job.epoch);
         if let Some(other) = granted.filter(|_| setup.rules.has(Rule::ProveGranted)) {
             job.before = other.before;
         }
@@ -111,13 +147,24 @@ pub fn register(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 /// The current actuator takes over a claim of another one.
 pub fn take_over(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> bool {
     let epoch = s.actuators[actuator].epoch;
-    let Some(entry) = s.coordinator.entries[slot as usize] else { return false };
-    let Some(claim) = entry.claim.filter(|c| c.epoch != epoch) else { return false };
+    let Some(entry) = s.coordinator.entries[slot as usize] else {
+        return false;
+    };
+    let Some(claim) = entry.claim.filter(|c| c.epoch != epoch) else {
+        return false;
+    };
     let busy = s.actuators[actuator].job.is_some() || s.network.has_report(entry.id, epoch);
     if epoch != s.coordinator.actuator_epoch || busy {
         return false;
     }
-    let job = Job { id: entry.id, epoch, token: entry.token, before: claim.before, returned: 0, stage: Stage::Crashed };
+    let job = Job {
+        id: entry.id,
+        epoch,
+        token: entry.token,
+        before: claim.before,
+        returned: 0,
+        stage: Stage::Crashed,
+    };
     recover_claim(setup, s, actuator, job)
 }
 

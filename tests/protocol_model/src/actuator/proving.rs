@@ -12,17 +12,31 @@ use crate::state::State;
 use crate::work::{WriteEvidence, read_targets, unchanged_since, writes_of};
 
 const fn applied(seen: WriteEvidence) -> Verdict {
-    Verdict::Applied { by_content: seen.by_content }
+    Verdict::Applied {
+        by_content: seen.by_content,
+    }
 }
 
 /// Returns the verdict for the case that nothing more can land.
 const fn ended(landed: u8) -> Verdict {
-    if landed == 0 { Verdict::Absent } else { Verdict::CannotTell { landed, rest_absent: true } }
+    if landed == 0 {
+        Verdict::Absent
+    } else {
+        Verdict::CannotTell {
+            landed,
+            rest_absent: true,
+        }
+    }
 }
 
 /// Reads the targets. If a write is missing, sends a fence to prove that it cannot land.
 pub fn prove(setup: &Setup, s: &mut State, actuator: usize) -> bool {
-    let Some(mut job) = s.actuators[actuator].job.filter(|j| j.stage == Stage::Proving) else { return false };
+    let Some(mut job) = s.actuators[actuator]
+        .job
+        .filter(|j| j.stage == Stage::Proving)
+    else {
+        return false;
+    };
     let seen = read_targets(setup, s, job.id);
     let Some(missing) = seen.missing else {
         report(s, actuator, applied(seen));
@@ -35,12 +49,29 @@ pub fn prove(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some((sink, precondition)) = condition(setup, s, &job, missing) else {
         // The content that the previous write left has been replaced, so this write can no longer
         // land. Whether it had landed is unknown.
-        report(s, actuator, Verdict::CannotTell { landed: seen.landed, rest_absent: false });
+        report(
+            s,
+            actuator,
+            Verdict::CannotTell {
+                landed: seen.landed,
+                rest_absent: false,
+            },
+        );
         return true;
     };
-    job.stage = Stage::Fencing { landed: seen.landed, sink, precondition, again: false };
+    job.stage = Stage::Fencing {
+        landed: seen.landed,
+        sink,
+        precondition,
+        again: false,
+    };
     s.actuators[actuator].job = Some(job);
-    s.network.send(Message::Fence { id: job.id, sink, token: job.token + 1, precondition });
+    s.network.send(Message::Fence {
+        id: job.id,
+        sink,
+        token: job.token + 1,
+        precondition,
+    });
     true
 }
 
@@ -49,22 +80,39 @@ pub fn prove(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 fn condition(setup: &Setup, s: &State, job: &Job, missing: u8) -> Option<(u8, u8)> {
     let sink = writes_of(setup, s, job.id.slot).nth(missing as usize)?.sink;
     let target = s.sinks[sink as usize];
-    match writes_of(setup, s, job.id.slot).take(missing as usize).filter(|w| w.sink == sink).last() {
+    match writes_of(setup, s, job.id.slot)
+        .take(missing as usize)
+        .filter(|w| w.sink == sink)
+        .last()
+    {
         None => Some((sink, job.before[sink as usize].version)),
         Some(left) => (target.content == left.content).then_some((sink, target.version)),
     }
 }
 
 /// Delivers a fence to its target. The answer reaches the actuator if `answered` is true.
-pub fn deliver(setup: &Setup, s: &mut State, id: Id, sink: u8, token: u8, precondition: u8, answered: bool) -> bool {
+pub fn deliver(
+    setup: &Setup,
+    s: &mut State,
+    id: Id,
+    sink: u8,
+    token: u8,
+    precondition: u8,
+    answered: bool,
+) -> bool {
     let accepted = s.sinks[sink as usize].accepts(setup.rules, token, precondition);
     let asked = |stage: Stage| matches!(stage, Stage::Fencing { sink: s, precondition: p, .. } if (s, p) == (sink, precondition));
-    let waiting = (0..s.actuators.len()).find(|a| s.actuators[*a].job.is_some_and(|j| j.id == id && asked(j.stage)));
+    let waiting = (0..s.actuators.len()).find(|a| {
+        s.actuators[*a]
+            .job
+            .is_some_and(|j| j.id == id && asked(j.stage))
+    });
     if answered && waiting.is_none() {
         return false;
     }
     if accepted {
-        s.broken.record_if(Invariant::I3, token < s.truth.accepted[sink as usize]);
+        s.broken
+            .record_if(Invariant::I3, token < s.truth.accepted[sink as usize]);
         let target = &mut s.sinks[sink as usize];
         (target.token, target.version) = (token, target.version + 1);
         s.truth.accepted[sink as usize] = s.truth.accepted[sink as usize].max(token);
@@ -76,8 +124,12 @@ pub fn deliver(setup: &Setup, s: &mut State, id: Id, sink: u8, token: u8, precon
 }
 
 fn answer(setup: &Setup, s: &mut State, actuator: usize, sink: u8, accepted: bool) -> bool {
-    let Some(mut job) = s.actuators[actuator].job else { return false };
-    let Stage::Fencing { landed, again, .. } = job.stage else { return false };
+    let Some(mut job) = s.actuators[actuator].job else {
+        return false;
+    };
+    let Stage::Fencing { landed, again, .. } = job.stage else {
+        return false;
+    };
     if accepted {
         report(s, actuator, ended(landed));
         return true;
@@ -89,15 +141,36 @@ fn answer(setup: &Setup, s: &mut State, actuator: usize, sink: u8, accepted: boo
     } else if seen.landed != landed {
         job.stage = Stage::Proving;
         s.actuators[actuator].job = Some(job);
-    } else if setup.bounds.generation && !again && landed == 0 && unchanged_since(s, sink, &job.before) {
+    } else if setup.bounds.generation
+        && !again
+        && landed == 0
+        && unchanged_since(s, sink, &job.before)
+    {
         // The generation is unchanged, so the write has not landed. A fence on the current version
         // ensures that it never will.
         let precondition = s.sinks[sink as usize].version;
-        job.stage = Stage::Fencing { landed, sink, precondition, again: true };
+        job.stage = Stage::Fencing {
+            landed,
+            sink,
+            precondition,
+            again: true,
+        };
         s.actuators[actuator].job = Some(job);
-        s.network.send(Message::Fence { id: job.id, sink, token: job.token + 1, precondition });
+        s.network.send(Message::Fence {
+            id: job.id,
+            sink,
+            token: job.token + 1,
+            precondition,
+        });
     } else {
-        report(s, actuator, Verdict::CannotTell { landed, rest_absent: false });
+        report(
+            s,
+            actuator,
+            Verdict::CannotTell {
+                landed,
+                rest_absent: false,
+            },
+        );
     }
     true
 }

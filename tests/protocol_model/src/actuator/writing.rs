@@ -15,8 +15,11 @@ use crate::work::{after_value, writes_of};
 
 /// The actuator learns that its claim was granted and sends the first write.
 pub fn act(setup: &Setup, s: &mut State, actuator: usize) -> bool {
-    let Some(job) = s.actuators[actuator].job.filter(|j| j.stage == Stage::Sent) else { return false };
-    let granted = s.truth.claimed_by[job.id.restore_epoch as usize][job.id.slot as usize] == job.epoch;
+    let Some(job) = s.actuators[actuator].job.filter(|j| j.stage == Stage::Sent) else {
+        return false;
+    };
+    let granted =
+        s.truth.claimed_by[job.id.restore_epoch as usize][job.id.slot as usize] == job.epoch;
     if granted {
         start(setup, s, actuator, job, 0);
     }
@@ -24,8 +27,13 @@ pub fn act(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 }
 
 pub(super) fn start(setup: &Setup, s: &mut State, actuator: usize, mut job: Job, write: u8) {
-    let Some(work) = writes_of(setup, s, job.id.slot).nth(write as usize) else { return };
-    let follows = write > 0 && writes_of(setup, s, job.id.slot).nth(write as usize - 1).is_some_and(|w| w.sink == work.sink);
+    let Some(work) = writes_of(setup, s, job.id.slot).nth(write as usize) else {
+        return;
+    };
+    let follows = write > 0
+        && writes_of(setup, s, job.id.slot)
+            .nth(write as usize - 1)
+            .is_some_and(|w| w.sink == work.sink);
     let precondition = if !setup.rules.has(Rule::M3) {
         s.sinks[work.sink as usize].version
     } else if follows {
@@ -36,7 +44,14 @@ pub(super) fn start(setup: &Setup, s: &mut State, actuator: usize, mut job: Job,
     job.stage = Stage::Writing { write };
     s.actuators[actuator].job = Some(job);
     let (id, token) = (job.id, job.token);
-    s.network.send(Message::Write { id, write, sink: work.sink, token, precondition, content: work.content });
+    s.network.send(Message::Write {
+        id,
+        write,
+        sink: work.sink,
+        token,
+        precondition,
+        content: work.content,
+    });
 }
 
 /// A write in flight.
@@ -56,9 +71,13 @@ pub struct InFlightWrite {
 
 /// Delivers a write to its target. The answer reaches the actuator if `answered` is true.
 pub fn deliver(setup: &Setup, s: &mut State, write: InFlightWrite, answered: bool) -> bool {
-    let accepted = s.sinks[write.sink as usize].accepts(setup.rules, write.token, write.precondition);
-    let waiting = (0..s.actuators.len())
-        .find(|a| s.actuators[*a].job.is_some_and(|j| j.id == write.id && j.stage == Stage::Writing { write: write.write }));
+    let accepted =
+        s.sinks[write.sink as usize].accepts(setup.rules, write.token, write.precondition);
+    let waiting = (0..s.actuators.len()).find(|a| {
+        s.actuators[*a]
+            .job
+            .is_some_and(|j| j.id == write.id && j.stage == Stage::Writing { write: write.write })
+    });
     if answered && waiting.is_none() {
         return false;
     }
@@ -86,20 +105,41 @@ fn land(setup: &Setup, s: &mut State, write: &InFlightWrite) {
 }
 
 fn check_invariants(setup: &Setup, s: &mut State, write: &InFlightWrite) {
-    let (restore_epoch, slot, bit) = (write.id.restore_epoch as usize, write.id.slot as usize, 1 << write.write);
-    s.broken.record_if(Invariant::I3, write.token < s.truth.accepted[write.sink as usize]);
-    s.broken.record_if(Invariant::I6, s.truth.landed[restore_epoch][slot] & bit != 0 || s.truth.absent[restore_epoch][slot] & bit != 0);
+    let (restore_epoch, slot, bit) = (
+        write.id.restore_epoch as usize,
+        write.id.slot as usize,
+        1 << write.write,
+    );
+    s.broken.record_if(
+        Invariant::I3,
+        write.token < s.truth.accepted[write.sink as usize],
+    );
+    s.broken.record_if(
+        Invariant::I6,
+        s.truth.landed[restore_epoch][slot] & bit != 0
+            || s.truth.absent[restore_epoch][slot] & bit != 0,
+    );
     let entry = s.coordinator.entries[slot].filter(|e| e.id == write.id);
     let forgotten = s.coordinator.gates.is_none() && entry.is_none_or(|e| e.claim.is_none());
     s.broken.record_if(Invariant::I6, forgotten);
-    s.broken.record_if(Invariant::I1, scope_has_new_holder(setup, s, write.id.slot));
-    s.broken.record_if(Invariant::Stop, is_shown_stopped(setup, s));
-    s.broken.record_if(Invariant::Withdrawn, s.truth.withdrawn[restore_epoch] & (1 << slot) != 0);
+    s.broken
+        .record_if(Invariant::I1, scope_has_new_holder(setup, s, write.id.slot));
+    s.broken
+        .record_if(Invariant::Stop, is_shown_stopped(setup, s));
+    s.broken.record_if(
+        Invariant::Withdrawn,
+        s.truth.withdrawn[restore_epoch] & (1 << slot) != 0,
+    );
     if is_undo(write.id.slot) {
         let parent = parent_of(write.id.slot);
         let target = s.sinks[write.sink as usize];
-        let parents = target.stamp.is_some_and(|stamp| stamp.slot == parent && stamp.restore_epoch == write.id.restore_epoch);
-        s.broken.record_if(Invariant::Undo, !parents || after_value(setup, s, parent, write.sink) != Some(target.content));
+        let parents = target.stamp.is_some_and(|stamp| {
+            stamp.slot == parent && stamp.restore_epoch == write.id.restore_epoch
+        });
+        s.broken.record_if(
+            Invariant::Undo,
+            !parents || after_value(setup, s, parent, write.sink) != Some(target.content),
+        );
     }
 }
 
@@ -107,16 +147,22 @@ fn check_invariants(setup: &Setup, s: &mut State, write: &InFlightWrite) {
 /// action itself and its undo.
 fn scope_has_new_holder(setup: &Setup, s: &State, slot: u8) -> bool {
     let scopes = setup.act(slot).scopes;
-    (0..SCOPES).filter(|i| scopes & (1 << i) != 0).any(|i| match s.coordinator.leases[i] {
-        Some(Holder::Entry(holder)) => holder as usize % ACTS != slot as usize % ACTS,
-        Some(Holder::Other(_)) => true,
-        None => false,
-    })
+    (0..SCOPES)
+        .filter(|i| scopes & (1 << i) != 0)
+        .any(|i| match s.coordinator.leases[i] {
+            Some(Holder::Entry(holder)) => holder as usize % ACTS != slot as usize % ACTS,
+            Some(Holder::Other(_)) => true,
+            None => false,
+        })
 }
 
 /// Checks I1 in the ledger: no two actions that may still take effect share a scope.
 pub fn check_scopes(setup: &Setup, s: &mut State) {
-    let live = |slot: usize| s.coordinator.entries[slot].filter(may_take_effect).map(|e: Entry| e.id.slot);
+    let live = |slot: usize| {
+        s.coordinator.entries[slot]
+            .filter(may_take_effect)
+            .map(|e: Entry| e.id.slot)
+    };
     let mut broken = false;
     for one in (0..SLOTS).filter_map(live) {
         for other in (0..one as usize).filter_map(live) {
@@ -126,8 +172,16 @@ pub fn check_scopes(setup: &Setup, s: &mut State) {
     s.broken.record_if(Invariant::I1, broken);
 }
 
-fn answer(setup: &Setup, s: &mut State, actuator: usize, write: &InFlightWrite, accepted: bool) -> bool {
-    let Some(mut job) = s.actuators[actuator].job else { return false };
+fn answer(
+    setup: &Setup,
+    s: &mut State,
+    actuator: usize,
+    write: &InFlightWrite,
+    accepted: bool,
+) -> bool {
+    let Some(mut job) = s.actuators[actuator].job else {
+        return false;
+    };
     if accepted {
         job.returned = s.sinks[write.sink as usize].version;
         if writes_of(setup, s, job.id.slot).count() > write.write as usize + 1 {
@@ -159,6 +213,10 @@ pub fn time_out(s: &mut State, actuator: usize) -> bool {
 pub(super) fn report(s: &mut State, actuator: usize, verdict: Verdict) {
     if let Some(job) = s.actuators[actuator].job.take() {
         let epoch = s.actuators[actuator].epoch;
-        s.network.send(Message::Report { id: job.id, epoch, verdict });
+        s.network.send(Message::Report {
+            id: job.id,
+            epoch,
+            verdict,
+        });
     }
 }

@@ -13,7 +13,8 @@ use crate::state::State;
 /// or because `always` is true.
 #[must_use]
 pub fn needs_approval(setup: &Setup, s: &State, slot: u8, always: bool) -> bool {
-    !is_undo(slot) && (always || s.coordinator.phases[setup.act(slot).agent as usize] < Phase::Autonomous)
+    !is_undo(slot)
+        && (always || s.coordinator.phases[setup.act(slot).agent as usize] < Phase::Autonomous)
 }
 
 /// Returns true if the incident currently has severity 1 or 2.
@@ -37,7 +38,9 @@ const fn always_needs_approval(setup: &Setup, s: &State, slot: u8) -> bool {
 /// Returns true if the entry has a valid approval.
 #[must_use]
 pub fn is_approved(setup: &Setup, s: &State, entry: &Entry) -> bool {
-    entry.approval.is_some_and(|epoch| !setup.rules.has(Rule::M7) || epoch == s.coordinator.stop_epoch)
+    entry
+        .approval
+        .is_some_and(|epoch| !setup.rules.has(Rule::M7) || epoch == s.coordinator.stop_epoch)
 }
 
 /// Returns true if STOP blocks permits, claims and promotions.
@@ -55,18 +58,25 @@ pub const fn is_blocked_by_stop(setup: &Setup, s: &State, slot: u8) -> bool {
 /// Returns true if another action on one of its targets is in progress or under observation.
 fn target_is_busy(setup: &Setup, s: &State, slot: u8) -> bool {
     let targets = setup.act(slot).writes;
-    (0..SLOTS as u8).filter(|other| *other as usize % ACTS != slot as usize % ACTS).any(|other| {
-        s.coordinator.entries[other as usize].is_some_and(|e| {
-            (e.state.is_unresolved() && (e.state != EntryState::Indeterminate || setup.rules.has(Rule::M12))
-                || e.state == EntryState::Observing)
-                && setup.act(other).writes.iter().any(|t| targets.contains(t))
+    (0..SLOTS as u8)
+        .filter(|other| *other as usize % ACTS != slot as usize % ACTS)
+        .any(|other| {
+            s.coordinator.entries[other as usize].is_some_and(|e| {
+                (e.state.is_unresolved()
+                    && (e.state != EntryState::Indeterminate || setup.rules.has(Rule::M12))
+                    || e.state == EntryState::Observing)
+                    && setup.act(other).writes.iter().any(|t| targets.contains(t))
+            })
         })
-    })
 }
 
 fn can_permit(setup: &Setup, s: &State, slot: u8) -> bool {
     scopes_free(setup, s, slot, None)
-        && if is_undo(slot) { can_permit_undo(setup, s, slot) } else { facts_allow(setup, s, slot) && !target_is_busy(setup, s, slot) }
+        && if is_undo(slot) {
+            can_permit_undo(setup, s, slot)
+        } else {
+            facts_allow(setup, s, slot) && !target_is_busy(setup, s, slot)
+        }
 }
 
 fn limits_allow(setup: &Setup, s: &State, slot: u8) -> bool {
@@ -79,14 +89,28 @@ pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
     let asked_for = setup.act(slot).restore_epochs & (1 << s.coordinator.restore_epoch) != 0;
     let taken = s.coordinator.entries[slot as usize].is_some() || !asked_for;
     let phase = s.coordinator.phases[setup.act(slot).agent as usize];
-    let Some(read_at) = s.evidence[slot as usize].or((setup.bounds.ticks == 0).then_some(0)) else { return false };
-    if taken || phase == Phase::Observe || is_latched(setup, s) || s.coordinator.gates.is_some() || !limits_allow(setup, s, slot) {
+    let Some(read_at) = s.evidence[slot as usize].or((setup.bounds.ticks == 0).then_some(0)) else {
+        return false;
+    };
+    if taken
+        || phase == Phase::Observe
+        || is_latched(setup, s)
+        || s.coordinator.gates.is_some()
+        || !limits_allow(setup, s, slot)
+    {
         return false;
     }
-    let id = Id { restore_epoch: s.coordinator.restore_epoch, slot };
+    let id = Id {
+        restore_epoch: s.coordinator.restore_epoch,
+        slot,
+    };
     let mut entry = blank(id, EntryState::Queued);
     entry.evidence_read_at = read_at;
-    entry.evidence = if setup.rules.has(Rule::M9Echo) { read_at } else { s.coordinator.clock };
+    entry.evidence = if setup.rules.has(Rule::M9Echo) {
+        read_at
+    } else {
+        s.coordinator.clock
+    };
     s.evidence[slot as usize] = None;
     if needs_approval(setup, s, slot, always_needs_approval(setup, s, slot)) {
         entry.state = EntryState::AwaitingApproval;
@@ -101,16 +125,28 @@ pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
 
 /// A person's approval arrives.
 pub fn approve(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
-    let Some(entry) = super::entries::find(setup, s, id).filter(|e| e.state == EntryState::AwaitingApproval) else { return false };
+    let Some(entry) =
+        super::entries::find(setup, s, id).filter(|e| e.state == EntryState::AwaitingApproval)
+    else {
+        return false;
+    };
     let void = stop_epoch != s.coordinator.stop_epoch && setup.rules.has(Rule::M7);
-    !is_latched(setup, s) && !void && step_with(setup, s, entry.id.slot, Event::Approve, |e| e.approval = Some(stop_epoch))
+    !is_latched(setup, s)
+        && !void
+        && step_with(setup, s, entry.id.slot, Event::Approve, |e| {
+            e.approval = Some(stop_epoch)
+        })
 }
 
 /// Continues with an approved entry whose evidence was refreshed, or with a
 /// queued entry whose turn it is.
 pub fn advance(setup: &Setup, s: &mut State, slot: u8) -> bool {
-    let Some(mut entry) = s.coordinator.entries[slot as usize] else { return false };
-    if !matches!(entry.state, EntryState::Approved | EntryState::Queued) || is_blocked_by_stop(setup, s, slot) {
+    let Some(mut entry) = s.coordinator.entries[slot as usize] else {
+        return false;
+    };
+    if !matches!(entry.state, EntryState::Approved | EntryState::Queued)
+        || is_blocked_by_stop(setup, s, slot)
+    {
         return false;
     }
     if !limits_allow(setup, s, slot) {
@@ -119,8 +155,14 @@ pub fn advance(setup: &Setup, s: &mut State, slot: u8) -> bool {
     if !can_permit(setup, s, slot) {
         return entry.state == EntryState::Approved && step(setup, s, slot, Event::Queue);
     }
-    if needs_approval(setup, s, slot, always_needs_approval(setup, s, slot)) && !is_approved(setup, s, &entry) {
-        let event = if entry.state == EntryState::Queued { Event::NeedApproval } else { Event::Deny };
+    if needs_approval(setup, s, slot, always_needs_approval(setup, s, slot))
+        && !is_approved(setup, s, &entry)
+    {
+        let event = if entry.state == EntryState::Queued {
+            Event::NeedApproval
+        } else {
+            Event::Deny
+        };
         return step(setup, s, slot, event);
     }
     if entry.state == EntryState::Approved {
@@ -136,8 +178,12 @@ pub fn advance(setup: &Setup, s: &mut State, slot: u8) -> bool {
 /// Preempts the holder of a scope for a waiting action with higher priority, after the
 /// notice and its grace period.
 pub fn preempt(setup: &Setup, s: &mut State, holder: u8) -> bool {
-    let Some(held) = s.coordinator.entries[holder as usize] else { return false };
-    let (weak, wanted) = (setup.act(holder), |slot: u8| setup.act(slot).scopes & setup.act(holder).scopes != 0);
+    let Some(held) = s.coordinator.entries[holder as usize] else {
+        return false;
+    };
+    let (weak, wanted) = (setup.act(holder), |slot: u8| {
+        setup.act(slot).scopes & setup.act(holder).scopes != 0
+    });
     let outranked = (0..ACTS as u8).any(|slot| {
         slot != holder
             && s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Queued)

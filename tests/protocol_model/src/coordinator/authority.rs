@@ -12,8 +12,13 @@ const EPOCHS_PER_RESTORE: u8 = 16;
 /// Returns the next actuator epoch. It includes the restore epoch.
 pub fn register_actuator(setup: &Setup, s: &mut State) -> u8 {
     s.coordinator.actuator_epochs += 1;
-    let restore_epoch = if setup.rules.has(Rule::M13Epochs) { s.coordinator.restore_epoch } else { 0 };
-    s.coordinator.actuator_epoch = restore_epoch * EPOCHS_PER_RESTORE + s.coordinator.actuator_epochs;
+    let restore_epoch = if setup.rules.has(Rule::M13Epochs) {
+        s.coordinator.restore_epoch
+    } else {
+        0
+    };
+    s.coordinator.actuator_epoch =
+        restore_epoch * EPOCHS_PER_RESTORE + s.coordinator.actuator_epochs;
     s.coordinator.actuator_epoch
 }
 
@@ -27,7 +32,10 @@ pub const fn register_observer(s: &mut State) -> u8 {
 /// never while STOP is set.
 pub fn promote(setup: &Setup, s: &mut State, agent: u8, to: Phase, stop_epoch: u8) -> bool {
     let phase = s.coordinator.phases[agent as usize];
-    let one_step = matches!((phase, to), (Phase::Observe, Phase::Assist) | (Phase::Assist, Phase::Autonomous));
+    let one_step = matches!(
+        (phase, to),
+        (Phase::Observe, Phase::Assist) | (Phase::Assist, Phase::Autonomous)
+    );
     let void = stop_epoch != s.coordinator.stop_epoch && setup.rules.has(Rule::M7);
     if is_latched(setup, s) || void || !one_step {
         return false;
@@ -43,7 +51,10 @@ pub fn take_facts(setup: &Setup, s: &mut State, mut facts: Facts) -> bool {
     if order > (s.truth.newest.0, s.truth.newest.1) {
         s.truth.newest = (facts.epoch, facts.seq, facts.foreign);
     }
-    let older = s.coordinator.facts.is_some_and(|known| (known.epoch, known.seq) >= order);
+    let older = s
+        .coordinator
+        .facts
+        .is_some_and(|known| (known.epoch, known.seq) >= order);
     if older && setup.rules.has(Rule::M9Order) {
         return false;
     }

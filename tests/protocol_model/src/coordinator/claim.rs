@@ -2,7 +2,9 @@
 
 use super::admission::{is_approved, is_blocked_by_stop, is_guarded, is_severe, needs_approval};
 use super::entries::{find, step_with};
-use super::limits::{TTL, budget_allows, check_budget, cooldown_allows, facts_allow, has_unresolved_in_group};
+use super::limits::{
+    TTL, budget_allows, check_budget, cooldown_allows, facts_allow, has_unresolved_in_group,
+};
 use super::{Claim, Entry, Holder};
 use crate::id::Id;
 use crate::invariant::Invariant;
@@ -13,14 +15,27 @@ use crate::sink::Reading;
 use crate::state::State;
 
 /// A claim arrives.
-pub fn claim(setup: &Setup, s: &mut State, id: Id, epoch: u8, token: u8, before: [Reading; SINKS]) -> bool {
-    let Some(entry) = find(setup, s, id).filter(|e| e.state == EntryState::Permitted && e.token == token) else { return false };
+pub fn claim(
+    setup: &Setup,
+    s: &mut State,
+    id: Id,
+    epoch: u8,
+    token: u8,
+    before: [Reading; SINKS],
+) -> bool {
+    let Some(entry) =
+        find(setup, s, id).filter(|e| e.state == EntryState::Permitted && e.token == token)
+    else {
+        return false;
+    };
     if epoch != s.coordinator.actuator_epoch || !allows(setup, s, &entry) {
         return false;
     }
     check_invariants(setup, s, &entry, id);
     s.truth.claimed_by[id.restore_epoch as usize][id.slot as usize] = epoch;
-    let done = step_with(setup, s, entry.id.slot, Event::Claim, |e| e.claim = Some(Claim { epoch, before }));
+    let done = step_with(setup, s, entry.id.slot, Event::Claim, |e| {
+        e.claim = Some(Claim { epoch, before })
+    });
     if setup.bounds.cooldowns && !setup.rules.has(Rule::M11) && !is_undo(id.slot) {
         s.coordinator.cooling |= 1 << setup.act(id.slot).group;
     }
@@ -29,18 +44,30 @@ pub fn claim(setup: &Setup, s: &mut State, id: Id, epoch: u8, token: u8, before:
 
 fn holds_scopes(setup: &Setup, s: &State, slot: u8) -> bool {
     let wanted = setup.act(slot).scopes;
-    (0..SCOPES).filter(|i| wanted & (1 << i) != 0).all(|i| s.coordinator.leases[i] == Some(Holder::Entry(slot)))
+    (0..SCOPES)
+        .filter(|i| wanted & (1 << i) != 0)
+        .all(|i| s.coordinator.leases[i] == Some(Holder::Entry(slot)))
 }
 
 /// Checks all conditions again.
 fn allows(setup: &Setup, s: &State, entry: &Entry) -> bool {
     let (slot, rules) = (entry.id.slot, setup.rules);
-    let stop = !is_blocked_by_stop(setup, s, slot) && (!rules.has(Rule::M8) || entry.stop_epoch == s.coordinator.stop_epoch);
-    let severe = if rules.has(Rule::M6) { is_severe(s, slot) } else { entry.severe_at_permit };
-    let guarded = if rules.has(Rule::GuardAtClaim) { is_guarded(setup, s, slot) } else { entry.guarded_at_permit };
+    let stop = !is_blocked_by_stop(setup, s, slot)
+        && (!rules.has(Rule::M8) || entry.stop_epoch == s.coordinator.stop_epoch);
+    let severe = if rules.has(Rule::M6) {
+        is_severe(s, slot)
+    } else {
+        entry.severe_at_permit
+    };
+    let guarded = if rules.has(Rule::GuardAtClaim) {
+        is_guarded(setup, s, slot)
+    } else {
+        entry.guarded_at_permit
+    };
     let consent = is_undo(slot)
         || (s.coordinator.phases[setup.act(slot).agent as usize] > Phase::Observe
-            && (!needs_approval(setup, s, slot, severe || guarded) || is_approved(setup, s, entry)));
+            && (!needs_approval(setup, s, slot, severe || guarded)
+                || is_approved(setup, s, entry)));
     let young = is_undo(slot) || s.coordinator.clock - entry.evidence <= TTL;
     stop && consent
         && young
@@ -55,27 +82,54 @@ fn check_invariants(setup: &Setup, s: &mut State, entry: &Entry, id: Id) {
     let slot = id.slot;
     let (clock, stop_epoch) = (s.coordinator.clock, s.coordinator.stop_epoch);
     check_budget(setup, s, slot);
-    s.broken.record_if(Invariant::I8, s.truth.audited[id.restore_epoch as usize] & (1 << slot) == 0);
+    s.broken.record_if(
+        Invariant::I8,
+        s.truth.audited[id.restore_epoch as usize] & (1 << slot) == 0,
+    );
     let twice = s.truth.claimed_by[id.restore_epoch as usize][slot as usize] != 0;
     let undo_allowed = is_undo(slot) && s.coordinator.keep_undos;
-    s.broken.record_if(Invariant::Stop, is_undo(slot) && s.coordinator.stopped && s.truth.undos_withheld);
+    s.broken.record_if(
+        Invariant::Stop,
+        is_undo(slot) && s.coordinator.stopped && s.truth.undos_withheld,
+    );
     let stopped = (s.coordinator.stopped && !undo_allowed) || entry.stop_epoch != stop_epoch;
-    s.broken
-        .record_if(Invariant::I9, twice || stopped || entry.id.restore_epoch != id.restore_epoch || entry.state != EntryState::Permitted);
+    s.broken.record_if(
+        Invariant::I9,
+        twice
+            || stopped
+            || entry.id.restore_epoch != id.restore_epoch
+            || entry.state != EntryState::Permitted,
+    );
     if setup.bounds.readings > 0 {
-        s.broken.record_if(Invariant::I11, s.coordinator.facts.is_none_or(|f| clock - f.read_at > TTL));
+        s.broken.record_if(
+            Invariant::I11,
+            s.coordinator.facts.is_none_or(|f| clock - f.read_at > TTL),
+        );
     }
     if is_undo(slot) {
         return;
     }
     let agent = setup.act(slot).agent as usize;
-    let (phase, approved) = (s.coordinator.phases[agent], entry.approval == Some(stop_epoch));
+    let (phase, approved) = (
+        s.coordinator.phases[agent],
+        entry.approval == Some(stop_epoch),
+    );
     let alone = phase == Phase::Autonomous && !is_severe(s, slot);
-    s.broken.record_if(Invariant::I7, phase == Phase::Observe || !(alone || approved) || s.truth.consent[agent] != stop_epoch);
-    s.broken.record_if(Invariant::I13, s.truth.guarded & (1 << slot) != 0 && !approved);
-    s.broken.record_if(Invariant::I11, clock - entry.evidence_read_at > TTL);
+    s.broken.record_if(
+        Invariant::I7,
+        phase == Phase::Observe || !(alone || approved) || s.truth.consent[agent] != stop_epoch,
+    );
+    s.broken.record_if(
+        Invariant::I13,
+        s.truth.guarded & (1 << slot) != 0 && !approved,
+    );
+    s.broken
+        .record_if(Invariant::I11, clock - entry.evidence_read_at > TTL);
     if setup.bounds.cooldowns {
         let cooling = s.truth.cooling & (1 << setup.act(slot).group) != 0;
-        s.broken.record_if(Invariant::I5, cooling || has_unresolved_in_group(setup, s, slot));
+        s.broken.record_if(
+            Invariant::I5,
+            cooling || has_unresolved_in_group(setup, s, slot),
+        );
     }
 }

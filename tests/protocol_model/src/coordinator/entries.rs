@@ -52,14 +52,18 @@ pub const fn may_take_effect(entry: &Entry) -> bool {
 /// Returns true if the entry keeps its scopes.
 fn keeps_scopes(setup: &Setup, entry: &Entry) -> bool {
     match entry.state {
-        EntryState::Permitted | EntryState::Claimed | EntryState::Undoing | EntryState::UndoFailed | EntryState::Observing => true,
+        EntryState::Permitted
+        | EntryState::Claimed
+        | EntryState::Undoing
+        | EntryState::UndoFailed
+        | EntryState::Observing => true,
         EntryState::Indeterminate if setup.rules.has(Rule::M12) => true,
         _ => is_waiting_for_fence(setup, entry),
     }
 }
 
-/// Returns true if writes of the entry may still land, regardless of earlier reports. Its scopes and budget are kept until a fence is
-/// confirmed.
+/// Returns true if writes of the entry may still land, regardless of earlier reports. Its scopes
+/// and budget are kept until a fence is confirmed.
 #[must_use]
 pub const fn is_waiting_for_fence(setup: &Setup, entry: &Entry) -> bool {
     setup.rules.has(Rule::Succession) && entry.claim.is_some() && !entry.fenced
@@ -68,7 +72,8 @@ pub const fn is_waiting_for_fence(setup: &Setup, entry: &Entry) -> bool {
 /// Returns true if the coordinator counts the entry's pods as reserved.
 #[must_use]
 pub fn reserves(setup: &Setup, entry: &Entry) -> bool {
-    let inherited = matches!(entry.state, EntryState::Undoing | EntryState::UndoFailed) || is_undo(entry.id.slot);
+    let inherited = matches!(entry.state, EntryState::Undoing | EntryState::UndoFailed)
+        || is_undo(entry.id.slot);
     if inherited && !setup.rules.has(Rule::M14Budget) {
         return false;
     }
@@ -79,17 +84,23 @@ pub fn reserves(setup: &Setup, entry: &Entry) -> bool {
 #[must_use]
 pub fn scopes_free(setup: &Setup, s: &State, slot: u8, heir_of: Option<u8>) -> bool {
     let wanted = setup.act(slot).scopes;
-    (0..SCOPES).filter(|i| wanted & (1 << i) != 0).all(|i| match s.coordinator.leases[i] {
-        None => true,
-        Some(Holder::Entry(holder)) => Some(holder) == heir_of,
-        Some(Holder::Other(_)) => false,
-    })
+    (0..SCOPES)
+        .filter(|i| wanted & (1 << i) != 0)
+        .all(|i| match s.coordinator.leases[i] {
+            None => true,
+            Some(Holder::Entry(holder)) => Some(holder) == heir_of,
+            Some(Holder::Other(_)) => false,
+        })
 }
 
 /// Returns the next token of this restore epoch.
 pub fn next_token(setup: &Setup, s: &mut State) -> u8 {
     s.coordinator.tokens += 1;
-    let restore_epoch = if setup.rules.has(Rule::M13Epochs) { s.coordinator.restore_epoch } else { 0 };
+    let restore_epoch = if setup.rules.has(Rule::M13Epochs) {
+        s.coordinator.restore_epoch
+    } else {
+        0
+    };
     restore_epoch * TOKENS_PER_RESTORE + 2 * s.coordinator.tokens
 }
 
@@ -98,7 +109,8 @@ pub fn permit(setup: &Setup, s: &mut State, entry: &mut Entry) {
     let token = next_token(setup, s);
     entry.token = token;
     entry.stop_epoch = s.coordinator.stop_epoch;
-    entry.severe_at_permit = s.coordinator.severe & (1 << (entry.id.slot as usize % crate::setup::ACTS)) != 0;
+    entry.severe_at_permit =
+        s.coordinator.severe & (1 << (entry.id.slot as usize % crate::setup::ACTS)) != 0;
     entry.guarded_at_permit = is_guarded(setup, s, entry.id.slot);
     for scope in 0..SCOPES {
         if setup.act(entry.id.slot).scopes & (1 << scope) != 0 {
@@ -109,7 +121,8 @@ pub fn permit(setup: &Setup, s: &mut State, entry: &mut Entry) {
 
 /// Starts a lease.
 pub fn take(s: &mut State, scope: usize, holder: Holder, token: u8) {
-    s.broken.record_if(Invariant::I2, s.truth.granted[scope] >= token);
+    s.broken
+        .record_if(Invariant::I2, s.truth.granted[scope] >= token);
     s.truth.granted[scope] = token;
     s.coordinator.leases[scope] = Some(holder);
 }
@@ -121,8 +134,16 @@ pub fn step(setup: &Setup, s: &mut State, slot: u8, event: Event) -> bool {
 }
 
 /// Same as [`step`]; `edit` also changes other fields of the entry.
-pub fn step_with(setup: &Setup, s: &mut State, slot: u8, event: Event, edit: impl FnOnce(&mut Entry)) -> bool {
-    let Some(mut entry) = s.coordinator.entries[slot as usize] else { return false };
+pub fn step_with(
+    setup: &Setup,
+    s: &mut State,
+    slot: u8,
+    event: Event,
+    edit: impl FnOnce(&mut Entry),
+) -> bool {
+    let Some(mut entry) = s.coordinator.entries[slot as usize] else {
+        return false;
+    };
     let Some(to) = next(entry.state, event) else {
         s.broken.record_if(Invariant::I6, true);
         return false;
@@ -146,7 +167,11 @@ const fn is_open_claim(state: EntryState) -> bool {
 /// Starts the cooldown when a claim is resolved.
 fn resolve(setup: &Setup, s: &mut State, before: &Entry, after: &Entry) {
     let bit = 1 << setup.act(after.id.slot).group;
-    if setup.bounds.cooldowns && !is_undo(after.id.slot) && is_open_claim(before.state) && !is_open_claim(after.state) {
+    if setup.bounds.cooldowns
+        && !is_undo(after.id.slot)
+        && is_open_claim(before.state)
+        && !is_open_claim(after.state)
+    {
         s.truth.cooling |= bit;
         if setup.rules.has(Rule::M11) {
             s.coordinator.cooling |= bit;
@@ -156,15 +181,28 @@ fn resolve(setup: &Setup, s: &mut State, before: &Entry, after: &Entry) {
 
 /// Releases the scopes and the budget that an entry no longer needs.
 pub fn settle(setup: &Setup, s: &mut State, slot: u8, reserved: bool) {
-    let Some(entry) = s.coordinator.entries[slot as usize] else { return };
-    if reserved && !reserves(setup, &entry) && entry.claim.is_some() && setup.act(slot).cost > 0 && setup.bounds.readings > 0 {
+    let Some(entry) = s.coordinator.entries[slot as usize] else {
+        return;
+    };
+    if reserved
+        && !reserves(setup, &entry)
+        && entry.claim.is_some()
+        && setup.act(slot).cost > 0
+        && setup.bounds.readings > 0
+    {
         s.coordinator.releases += 1;
     }
     if keeps_scopes(setup, &entry) {
         return;
     }
-    let heir = if is_undo(slot) { Some(parent_of(slot)) } else { None };
-    let heir = heir.filter(|p| s.coordinator.entries[*p as usize].is_some_and(|p| p.state.is_unresolved())).map(Holder::Entry);
+    let heir = if is_undo(slot) {
+        Some(parent_of(slot))
+    } else {
+        None
+    };
+    let heir = heir
+        .filter(|p| s.coordinator.entries[*p as usize].is_some_and(|p| p.state.is_unresolved()))
+        .map(Holder::Entry);
     for lease in &mut s.coordinator.leases {
         if *lease == Some(Holder::Entry(slot)) {
             *lease = heir;
@@ -174,8 +212,14 @@ pub fn settle(setup: &Setup, s: &mut State, slot: u8, reserved: bool) {
 
 /// The result of an undo decides the state of its parent.
 fn update_parent(setup: &Setup, s: &mut State, parent: u8, child: EntryState) {
-    let ended =
-        matches!(child, EntryState::Denied | EntryState::Expired | EntryState::Cancelled | EntryState::Failed | EntryState::Indeterminate);
+    let ended = matches!(
+        child,
+        EntryState::Denied
+            | EntryState::Expired
+            | EntryState::Cancelled
+            | EntryState::Failed
+            | EntryState::Indeterminate
+    );
     match &mut s.coordinator.entries[parent as usize] {
         Some(settled) if settled.state == EntryState::Settled => {
             settled.pages |= ended && setup.rules.has(Rule::LateHarmPages);

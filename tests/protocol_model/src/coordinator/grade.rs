@@ -13,8 +13,13 @@ use crate::state::State;
 /// A grade arrives. A grade from a replaced observer is only recorded in the audit log.
 pub fn grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> bool {
     let is_current = epoch == s.coordinator.observer_epoch;
-    let Some(entry) = find(setup, s, id).filter(|_| is_current || !setup.rules.has(Rule::M13Epochs)) else { return false };
-    let late_harm = entry.state == EntryState::Inconclusive && grade == Grade::Regressed && !entry.regressed;
+    let Some(entry) =
+        find(setup, s, id).filter(|_| is_current || !setup.rules.has(Rule::M13Epochs))
+    else {
+        return false;
+    };
+    let late_harm =
+        entry.state == EntryState::Inconclusive && grade == Grade::Regressed && !entry.regressed;
     if entry.state == EntryState::Settled && grade == Grade::Regressed && setup.bounds.late {
         return regress_late(setup, s, &entry, is_current);
     }
@@ -24,7 +29,9 @@ pub fn grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> b
     let slot = id.slot;
     match grade {
         Grade::Good => step_with(setup, s, slot, Event::Graded, |e| e.graded = is_current),
-        Grade::Inconclusive => step_with(setup, s, slot, Event::Inconclusive, |e| e.graded = is_current),
+        Grade::Inconclusive => step_with(setup, s, slot, Event::Inconclusive, |e| {
+            e.graded = is_current
+        }),
         Grade::Regressed => {
             if let Some(entry) = &mut s.coordinator.entries[slot as usize] {
                 (entry.graded, entry.regressed) = (is_current, true);
@@ -38,14 +45,20 @@ pub fn grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> b
     }
 }
 
-/// Harm shows after a good grade. If the action cannot be undone yet, the observer repeats the grade.
+/// Harm shows after a good grade. If the action cannot be undone yet, the observer repeats the
+/// grade.
 fn regress_late(setup: &Setup, s: &mut State, entry: &Entry, is_current: bool) -> bool {
     let slot = entry.id.slot;
     let reversible = setup.act(slot).reversible;
-    if is_undo(slot) || entry.regressed || entry.resolved || (reversible && !undo::may_begin(setup, s, slot)) {
+    if is_undo(slot)
+        || entry.regressed
+        || entry.resolved
+        || (reversible && !undo::may_begin(setup, s, slot))
+    {
         return false;
     }
-    s.broken.record_if(Invariant::Undo, reversible && !setup.act(slot).saving);
+    s.broken
+        .record_if(Invariant::Undo, reversible && !setup.act(slot).saving);
     if let Some(entry) = &mut s.coordinator.entries[slot as usize] {
         (entry.graded, entry.regressed) = (is_current, true);
         entry.pages |= !reversible && setup.rules.has(Rule::LateHarmPages);

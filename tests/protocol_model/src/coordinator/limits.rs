@@ -11,18 +11,25 @@ use crate::state::State;
 pub const TTL: u8 = 1;
 
 fn is_reserved(setup: &Setup, s: &State, act: u8) -> bool {
-    [act, undo_of(act)].iter().any(|slot| s.coordinator.entries[*slot as usize].is_some_and(|e| reserves(setup, &e)))
+    [act, undo_of(act)]
+        .iter()
+        .any(|slot| s.coordinator.entries[*slot as usize].is_some_and(|e| reserves(setup, &e)))
 }
 
 /// Returns the actions with a budget reservation, as bits.
 #[must_use]
 pub fn reserved(setup: &Setup, s: &State) -> u8 {
-    (0..setup.acts.len() as u8).filter(|a| is_reserved(setup, s, *a)).fold(0, |bits, a| bits | 1 << a)
+    (0..setup.acts.len() as u8)
+        .filter(|a| is_reserved(setup, s, *a))
+        .fold(0, |bits, a| bits | 1 << a)
 }
 
 /// Returns the number of pods that the actions in `bits` take down.
 fn pods(setup: &Setup, bits: u8) -> u8 {
-    (0..setup.acts.len()).filter(|a| bits & (1 << a) != 0).map(|a| setup.acts[a].cost).sum()
+    (0..setup.acts.len())
+        .filter(|a| bits & (1 << a) != 0)
+        .map(|a| setup.acts[a].cost)
+        .sum()
 }
 
 const fn excluding(bits: u8, slot: u8) -> u8 {
@@ -41,12 +48,15 @@ fn fits(setup: &Setup, s: &State, slot: u8) -> bool {
     cost == 0 || pods(setup, excluding(reserved(setup, s), slot)) + others + cost <= setup.budget
 }
 
-/// Returns true if an undo that waits for its scope may have its permit. The undo of a settled action
-/// has no reservation yet, and its parent has released its own.
+/// Returns true if an undo that waits for its scope may have its permit. The undo of a settled
+/// action has no reservation yet, and its parent has released its own.
 #[must_use]
 pub fn can_permit_undo(setup: &Setup, s: &State, undo: u8) -> bool {
-    let late = s.coordinator.entries[parent_of(undo) as usize].is_some_and(|e| e.state == EntryState::Settled);
-    !late || !setup.rules.has(Rule::LateUndoAsksAgain) || (is_read_after_release(setup, s) && fits(setup, s, undo))
+    let late = s.coordinator.entries[parent_of(undo) as usize]
+        .is_some_and(|e| e.state == EntryState::Settled);
+    !late
+        || !setup.rules.has(Rule::LateUndoAsksAgain)
+        || (is_read_after_release(setup, s) && fits(setup, s, undo))
 }
 
 /// Checks I4 with pods that are reserved or really taken down by Picket, pods of others from the
@@ -55,7 +65,8 @@ pub fn check_budget(setup: &Setup, s: &mut State, slot: u8) {
     let cost = setup.act(slot).cost;
     if cost > 0 && !is_undo(slot) {
         let own = pods(setup, excluding(reserved(setup, s) | s.truth.down, slot));
-        s.broken.record_if(Invariant::I4, own + s.truth.newest.2 + cost > setup.budget);
+        s.broken
+            .record_if(Invariant::I4, own + s.truth.newest.2 + cost > setup.budget);
     }
 }
 
@@ -71,7 +82,9 @@ pub fn facts_allow(setup: &Setup, s: &State, slot: u8) -> bool {
     if setup.bounds.readings == 0 {
         return true;
     }
-    let Some(facts) = s.coordinator.facts else { return false };
+    let Some(facts) = s.coordinator.facts else {
+        return false;
+    };
     s.coordinator.clock - facts.echo <= TTL && (is_undo(slot) || is_read_after_release(setup, s))
 }
 
@@ -79,7 +92,10 @@ pub fn facts_allow(setup: &Setup, s: &State, slot: u8) -> bool {
 /// matter in this configuration.
 #[must_use]
 pub fn is_read_after_release(setup: &Setup, s: &State) -> bool {
-    let read_after = s.coordinator.facts.is_some_and(|f| f.releases == s.coordinator.releases);
+    let read_after = s
+        .coordinator
+        .facts
+        .is_some_and(|f| f.releases == s.coordinator.releases);
     setup.bounds.readings == 0 || !setup.rules.has(Rule::M10) || read_after
 }
 
@@ -96,7 +112,8 @@ pub fn cooldown_allows(setup: &Setup, s: &State, slot: u8) -> bool {
 /// Returns true if another action of its group was claimed and is not resolved.
 #[must_use]
 pub fn has_unresolved_in_group(setup: &Setup, s: &State, slot: u8) -> bool {
-    let open = |e: crate::coordinator::Entry| e.state.is_unresolved() || e.state == EntryState::Observing;
+    let open =
+        |e: crate::coordinator::Entry| e.state.is_unresolved() || e.state == EntryState::Observing;
     (0..setup.acts.len() as u8)
         .filter(|a| *a != slot && setup.act(*a).group == setup.act(slot).group)
         .any(|a| s.coordinator.entries[a as usize].is_some_and(open))

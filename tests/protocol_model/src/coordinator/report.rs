@@ -14,7 +14,9 @@ use crate::work::writes_of;
 /// A report arrives from the current actuator. It decides the entry if that is still `Claimed`;
 /// later reports can only confirm the fence.
 pub fn report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict) -> bool {
-    let Some(entry) = find(setup, s, id) else { return false };
+    let Some(entry) = find(setup, s, id) else {
+        return false;
+    };
     let is_current = epoch == s.coordinator.actuator_epoch || !setup.rules.has(Rule::M13Epochs);
     if !is_current {
         return false;
@@ -26,23 +28,35 @@ pub fn report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict)
     let all = (1_u8 << writes_of(setup, s, slot).count()) - 1;
     let (restore_epoch, place) = (entry.id.restore_epoch as usize, slot as usize);
     if !setup.rules.has(Rule::JournalKept) {
-        s.actuators.iter_mut().for_each(|a| a.journal &= !(1 << slot));
+        s.actuators
+            .iter_mut()
+            .for_each(|a| a.journal &= !(1 << slot));
     }
     match verdict {
         Verdict::Applied { by_content } => {
-            s.broken.record_if(Invariant::I6, s.truth.landed[restore_epoch][place] != all && !by_content);
+            s.broken.record_if(
+                Invariant::I6,
+                s.truth.landed[restore_epoch][place] != all && !by_content,
+            );
             step_with(setup, s, slot, Event::Applied, |e| {
                 (e.landed, e.by_content, e.fenced) = (all, by_content, true);
             })
         }
         Verdict::Absent => {
-            s.broken.record_if(Invariant::I6, s.truth.landed[restore_epoch][place] != 0);
+            s.broken
+                .record_if(Invariant::I6, s.truth.landed[restore_epoch][place] != 0);
             s.truth.absent[restore_epoch][place] = all;
             step_with(setup, s, slot, Event::Absent, |e| e.fenced = true)
         }
-        Verdict::CannotTell { landed, rest_absent } => {
+        Verdict::CannotTell {
+            landed,
+            rest_absent,
+        } => {
             if rest_absent {
-                s.broken.record_if(Invariant::I6, s.truth.landed[restore_epoch][place] != landed);
+                s.broken.record_if(
+                    Invariant::I6,
+                    s.truth.landed[restore_epoch][place] != landed,
+                );
                 s.truth.absent[restore_epoch][place] = all & !landed;
             }
             if let Some(entry) = &mut s.coordinator.entries[place] {
@@ -77,7 +91,12 @@ pub fn deadline(setup: &Setup, s: &mut State, slot: u8) -> bool {
 
 /// A person resolves an unknown outcome.
 pub fn resolve(setup: &Setup, s: &mut State, slot: u8, settled: bool) -> bool {
-    let event = if settled { Event::ResolveSettled } else { Event::ResolveFailed };
-    s.coordinator.entries[slot as usize].is_some_and(|e| matches!(e.state, EntryState::Indeterminate | EntryState::UndoFailed))
+    let event = if settled {
+        Event::ResolveSettled
+    } else {
+        Event::ResolveFailed
+    };
+    s.coordinator.entries[slot as usize]
+        .is_some_and(|e| matches!(e.state, EntryState::Indeterminate | EntryState::UndoFailed))
         && step_with(setup, s, slot, event, |e| e.resolved = true)
 }

@@ -12,15 +12,17 @@ use crate::state::State;
 /// Restores the backup: a new restore epoch begins with STOP set, and without the
 /// earlier phases and approvals.
 pub fn restore(setup: &Setup, s: &mut State) -> bool {
-    let Some(backup) = s.backup.take() else { return false };
+    let Some(backup) = s.backup.take() else {
+        return false;
+    };
     let restore_epoch = s.coordinator.restore_epoch + 1;
     let stop_epoch = s.coordinator.stop_epoch;
     s.coordinator = *backup;
     s.coordinator.restore_epoch = restore_epoch;
     s.coordinator.gates = Some(Gates::default());
     if setup.rules.has(Rule::M13Epochs) {
-        // Epochs contain the restore epoch, so all epochs issued after the backup are invalid. (In this model, this also represents a stop
-        // epoch above all earlier ones.)
+        // Epochs contain the restore epoch, so all epochs issued after the backup are invalid. (In
+        // this model, this also represents a stop epoch above all earlier ones.)
         (s.coordinator.actuator_epoch, s.coordinator.stop_epoch) = (0, stop_epoch);
     }
     super::stop::stop(setup, s, false);
@@ -28,16 +30,26 @@ pub fn restore(setup: &Setup, s: &mut State) -> bool {
 }
 
 fn has_current_actuator(s: &State) -> bool {
-    s.coordinator.actuator_epoch != 0 && s.actuators.iter().any(|a| a.epoch == s.coordinator.actuator_epoch)
+    s.coordinator.actuator_epoch != 0
+        && s.actuators
+            .iter()
+            .any(|a| a.epoch == s.coordinator.actuator_epoch)
 }
 
-/// The current actuator raises the fence of a target to the new restore epoch, without checking the target's version.
+/// The current actuator raises the fence of a target to the new restore epoch, without checking the
+/// target's version.
 pub fn fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
-    let Some(mut gates) = s.coordinator.gates.filter(|g| !g.fenced[sink]) else { return false };
+    let Some(mut gates) = s.coordinator.gates.filter(|g| !g.fenced[sink]) else {
+        return false;
+    };
     if !has_current_actuator(s) {
         return false;
     }
-    let restore_epoch = if setup.rules.has(Rule::M13Epochs) { s.coordinator.restore_epoch } else { 0 };
+    let restore_epoch = if setup.rules.has(Rule::M13Epochs) {
+        s.coordinator.restore_epoch
+    } else {
+        0
+    };
     let target = &mut s.sinks[sink];
     target.token = target.token.max(restore_epoch * TOKENS_PER_RESTORE);
     target.version += 1;
@@ -45,7 +57,13 @@ pub fn fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
     gates.fenced[sink] = true;
     s.coordinator.gates = Some(gates);
     if gates.fenced.iter().all(|f| *f) {
-        for entry in s.coordinator.entries.iter_mut().flatten().filter(|e| e.claim.is_some()) {
+        for entry in s
+            .coordinator
+            .entries
+            .iter_mut()
+            .flatten()
+            .filter(|e| e.claim.is_some())
+        {
             entry.fenced = true;
         }
     }
@@ -55,13 +73,24 @@ pub fn fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
 /// An actuator uploads its journal. Claims made after the backup have an unknown
 /// outcome, so a person is paged.
 pub fn upload(setup: &Setup, s: &mut State, actuator: usize) -> bool {
-    let Some(mut gates) = s.coordinator.gates.filter(|g| !g.uploaded[actuator]) else { return false };
+    let Some(mut gates) = s.coordinator.gates.filter(|g| !g.uploaded[actuator]) else {
+        return false;
+    };
     for slot in (0..ACTS as u8).filter(|slot| s.actuators[actuator].journal & (1 << slot) != 0) {
         if s.coordinator.entries[slot as usize].is_some_and(|e| e.claim.is_some()) {
             continue;
         }
-        let mut entry = blank(Id { restore_epoch: s.coordinator.restore_epoch - 1, slot }, EntryState::Indeterminate);
-        entry.claim = Some(Claim { epoch: 0, before: Default::default() });
+        let mut entry = blank(
+            Id {
+                restore_epoch: s.coordinator.restore_epoch - 1,
+                slot,
+            },
+            EntryState::Indeterminate,
+        );
+        entry.claim = Some(Claim {
+            epoch: 0,
+            before: Default::default(),
+        });
         entry.fenced = gates.fenced.iter().all(|f| *f);
         s.coordinator.entries[slot as usize] = Some(entry);
         for scope in 0..SCOPES {
@@ -78,7 +107,13 @@ pub fn upload(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 /// An actuator's disk was lost. A person waives its journal and takes
 /// responsibility for its contents.
 pub fn waive(setup: &Setup, s: &mut State, actuator: usize) -> bool {
-    let Some(mut gates) = s.coordinator.gates.filter(|g| setup.bounds.waivers && !g.uploaded[actuator]) else { return false };
+    let Some(mut gates) = s
+        .coordinator
+        .gates
+        .filter(|g| setup.bounds.waivers && !g.uploaded[actuator])
+    else {
+        return false;
+    };
     (gates.uploaded[actuator], gates.waived) = (true, true);
     s.coordinator.gates = Some(gates);
     true
@@ -86,7 +121,9 @@ pub fn waive(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 
 /// The longest cooldown and `act_deadline` pass.
 pub fn wait(s: &mut State) -> bool {
-    let Some(mut gates) = s.coordinator.gates.filter(|g| !g.waited) else { return false };
+    let Some(mut gates) = s.coordinator.gates.filter(|g| !g.waited) else {
+        return false;
+    };
     gates.waited = true;
     s.coordinator.gates = Some(gates);
     (s.coordinator.cooling, s.truth.cooling) = (0, 0);

@@ -19,7 +19,11 @@ pub fn stop(setup: &Setup, s: &mut State, keep_undos: bool) {
         let stop_epoch = s.coordinator.stop_epoch;
         match &mut s.coordinator.entries[slot as usize] {
             // STOP allows undos, so the permit moves to the new stop epoch.
-            Some(entry) if entry.state.is_before_claim() && is_undo(slot) && s.coordinator.keep_undos => entry.stop_epoch = stop_epoch,
+            Some(entry)
+                if entry.state.is_before_claim() && is_undo(slot) && s.coordinator.keep_undos =>
+            {
+                entry.stop_epoch = stop_epoch
+            }
             Some(entry) if entry.state.is_before_claim() => {
                 step(setup, s, slot, Event::Cancel);
             }
@@ -40,7 +44,11 @@ pub fn release(setup: &Setup, s: &mut State, stop_epoch: u8) -> bool {
     if s.coordinator.gates.is_some_and(|g| !g.waived) {
         check_recovery(s);
     }
-    (s.coordinator.stopped, s.coordinator.keep_undos, s.truth.undos_withheld) = (false, false, false);
+    (
+        s.coordinator.stopped,
+        s.coordinator.keep_undos,
+        s.truth.undos_withheld,
+    ) = (false, false, false);
     s.coordinator.gates = None;
     true
 }
@@ -63,5 +71,9 @@ fn check_recovery(s: &mut State) {
 pub fn is_shown_stopped(setup: &Setup, s: &State) -> bool {
     s.coordinator.stopped
         && s.coordinator.gates.is_none()
-        && s.coordinator.entries.iter().flatten().all(|e| !e.state.is_unresolved() && !is_waiting_for_fence(setup, e))
+        && s.coordinator
+            .entries
+            .iter()
+            .flatten()
+            .all(|e| !e.state.is_unresolved() && !is_waiting_for_fence(setup, e))
 }

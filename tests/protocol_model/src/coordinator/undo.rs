@@ -13,7 +13,9 @@ use crate::state::State;
 /// and STOP allows the undo.
 #[must_use]
 pub fn may_begin(setup: &Setup, s: &State, slot: u8) -> bool {
-    let Some(entry) = s.coordinator.entries[slot as usize] else { return false };
+    let Some(entry) = s.coordinator.entries[slot as usize] else {
+        return false;
+    };
     let landed = entry.landed != 0;
     (reserves(setup, &entry) || may_reserve_anew(setup, s, slot))
         && !is_undo(slot)
@@ -44,7 +46,13 @@ pub fn begin_late(setup: &Setup, s: &mut State, slot: u8) -> bool {
 
 fn make_child(setup: &Setup, s: &mut State, slot: u8) -> bool {
     let child = undo_of(slot);
-    let mut entry = blank(Id { restore_epoch: s.coordinator.restore_epoch, slot: child }, EntryState::Queued);
+    let mut entry = blank(
+        Id {
+            restore_epoch: s.coordinator.restore_epoch,
+            slot: child,
+        },
+        EntryState::Queued,
+    );
     if scopes_free(setup, s, child, Some(slot)) {
         entry.state = EntryState::Permitted;
         permit(setup, s, &mut entry);
@@ -55,13 +63,22 @@ fn make_child(setup: &Setup, s: &mut State, slot: u8) -> bool {
 
 /// A person's request for an undo arrives.
 pub fn by_person(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
-    let Some(entry) = find(setup, s, id) else { return false };
+    let Some(entry) = find(setup, s, id) else {
+        return false;
+    };
     let void = stop_epoch != s.coordinator.stop_epoch;
     let late = entry.state == EntryState::Settled && setup.bounds.late;
-    let undoable = matches!(entry.state, EntryState::Observing | EntryState::Inconclusive) || late;
+    let undoable = matches!(
+        entry.state,
+        EntryState::Observing | EntryState::Inconclusive
+    ) || late;
     if !undoable || (void && setup.rules.has(Rule::M7)) || !may_begin(setup, s, id.slot) {
         return false;
     }
     s.broken.record_if(Invariant::Stop, void);
-    if late { begin_late(setup, s, id.slot) } else { begin(setup, s, id.slot, Event::BeginUndo) }
+    if late {
+        begin_late(setup, s, id.slot)
+    } else {
+        begin(setup, s, id.slot, Event::BeginUndo)
+    }
 }

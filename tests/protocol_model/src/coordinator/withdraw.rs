@@ -11,7 +11,9 @@ use crate::state::State;
 /// A withdrawal arrives. `epoch` is that of the actuator, which can withdraw only a permit; `None`
 /// means that the agent withdraws its own action.
 pub fn withdraw(setup: &Setup, s: &mut State, id: Id, epoch: Option<u8>) -> bool {
-    let Some(entry) = find(setup, s, id) else { return false };
+    let Some(entry) = find(setup, s, id) else {
+        return false;
+    };
     let is_current = epoch.is_none_or(|epoch| epoch == s.coordinator.actuator_epoch);
     let open = match epoch {
         Some(_) => entry.state == EntryState::Permitted,

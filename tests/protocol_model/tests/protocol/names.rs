@@ -7,9 +7,16 @@ use std::path::Path;
 fn invariant_numbers_match_the_code() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/core/src/invariants.rs");
     let code = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
-    let numbered: Vec<&str> = Invariant::ALL.iter().map(|i| i.as_str()).filter(|name| name.starts_with('I')).collect();
+    let numbered: Vec<&str> = Invariant::ALL
+        .iter()
+        .map(|i| i.as_str())
+        .filter(|name| name.starts_with('I'))
+        .collect();
     assert_eq!(numbered.len(), 12, "only I12 is not modelled");
     for name in numbered {
-        assert!(code.contains(&format!("Self::{name} => \"")), "{name} is not an invariant of the code");
+        assert!(
+            code.contains(&format!("Self::{name} => \"")),
+            "{name} is not an invariant of the code"
+        );
     }
 }

@@ -11,11 +11,19 @@ static DONE: LazyLock<Searches> = LazyLock::new(Mutex::default);
 
 /// Returns the result of the search and prints its figures once.
 pub fn of(setup: Setup) -> SearchResult {
-    let place = Arc::clone(DONE.lock().expect("no search panics while it holds the map").entry((setup.name, setup.rules)).or_default());
+    let place = Arc::clone(
+        DONE.lock()
+            .expect("no search panics while it holds the map")
+            .entry((setup.name, setup.rules))
+            .or_default(),
+    );
     place
         .get_or_init(|| {
             let done = exhaust(setup);
-            println!("{}: {} states, depth {}", setup.name, done.states, done.depth);
+            println!(
+                "{}: {} states, depth {}",
+                setup.name, done.states, done.depth
+            );
             done
         })
         .clone()
@@ -25,8 +33,25 @@ pub fn of(setup: Setup) -> SearchResult {
 pub fn assert_holds(setup: Setup) {
     let done = of(setup);
     if let Some(found) = &done.broken {
-        panic!("{}: {} breaks in {} steps: {:#?}", setup.name, found.breaks.as_str(), found.steps.len(), found.steps);
+        panic!(
+            "{}: {} breaks in {} steps: {:#?}",
+            setup.name,
+            found.breaks.as_str(),
+            found.steps.len(),
+            found.steps
+        );
     }
-    assert_eq!(done.unreached, Vec::<&str>::new(), "{}: never reached", setup.name);
-    assert!(done.states >= setup.states_min, "{}: only {} states of at least {}", setup.name, done.states, setup.states_min);
+    assert_eq!(
+        done.unreached,
+        Vec::<&str>::new(),
+        "{}: never reached",
+        setup.name
+    );
+    assert!(
+        done.states >= setup.states_min,
+        "{}: only {} states of at least {}",
+        setup.name,
+        done.states,
+        setup.states_min
+    );
 }

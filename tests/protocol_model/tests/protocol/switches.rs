@@ -16,13 +16,27 @@ fn assert_necessary(rule: Rule) {
             // The rules that mask it are off in both runs, so that only this rule
             // makes the difference.
             let alone = of(switch.on());
-            assert!(alone.broken.is_none(), "{rule:?} alone does not hold: {:?}", alone.broken);
-            assert!(alone.states >= switch.setup.states_min, "{rule:?}: only {} states", alone.states);
+            assert!(
+                alone.broken.is_none(),
+                "{rule:?} alone does not hold: {:?}",
+                alone.broken
+            );
+            assert!(
+                alone.states >= switch.setup.states_min,
+                "{rule:?}: only {} states",
+                alone.states
+            );
             let masked = counterexample(without(switch.setup, &[rule]));
-            assert!(masked.is_none(), "{:?} does not mask {rule:?}: {masked:#?}", switch.masked_by);
+            assert!(
+                masked.is_none(),
+                "{:?} does not mask {rule:?}: {masked:#?}",
+                switch.masked_by
+            );
         }
         let found = counterexample(switch.off());
-        let Some(found) = found else { panic!("without {rule:?} nothing breaks in `{}`", switch.setup.name) };
+        let Some(found) = found else {
+            panic!("without {rule:?} nothing breaks in `{}`", switch.setup.name)
+        };
         println!(
             "without {rule:?} {:?} in `{}`: {} in {} steps",
             switch.masked_by,
@@ -30,8 +44,18 @@ fn assert_necessary(rule: Rule) {
             found.breaks.as_str(),
             found.steps.len()
         );
-        assert_eq!(found.breaks, switch.breaks, "without {rule:?} in `{}`: {:#?}", switch.setup.name, found.steps);
-        assert_eq!(found.steps.len(), switch.steps, "the path without {rule:?} in `{}`: {:#?}", switch.setup.name, found.steps);
+        assert_eq!(
+            found.breaks, switch.breaks,
+            "without {rule:?} in `{}`: {:#?}",
+            switch.setup.name, found.steps
+        );
+        assert_eq!(
+            found.steps.len(),
+            switch.steps,
+            "the path without {rule:?} in `{}`: {:#?}",
+            switch.setup.name,
+            found.steps
+        );
     }
 }
 

@@ -7,15 +7,28 @@ use picket_core::time::Timestamp;
 fn series(rows: usize, windows: &[(usize, usize)]) -> LabelledSeries {
     LabelledSeries {
         name: "a/x.csv".to_owned(),
-        rows: (0..rows).map(|i| (Timestamp(i as i64 * 300_000), 0.0)).collect(),
-        windows: windows.iter().map(|(first, last)| Window { first: *first, last: *last }).collect(),
+        rows: (0..rows)
+            .map(|i| (Timestamp(i as i64 * 300_000), 0.0))
+            .collect(),
+        windows: windows
+            .iter()
+            .map(|(first, last)| Window {
+                first: *first,
+                last: *last,
+            })
+            .collect(),
     }
 }
 
 fn scored(rows: usize, windows: &[(usize, usize)], calls: &[(usize, f64)]) -> ScoredCorpus {
     let mut scores = vec![0.0; rows];
     calls.iter().for_each(|(row, score)| scores[*row] = *score);
-    ScoredCorpus::new(&Corpus { series: vec![series(rows, windows)] }, &[scores])
+    ScoredCorpus::new(
+        &Corpus {
+            series: vec![series(rows, windows)],
+        },
+        &[scores],
+    )
 }
 
 fn close(a: f64, b: f64) {
@@ -24,7 +37,11 @@ fn close(a: f64, b: f64) {
 
 #[test]
 fn scores_range_from_0_to_100() {
-    for cost in [CostProfile::STANDARD, CostProfile::LOW_FP, CostProfile::LOW_FN] {
+    for cost in [
+        CostProfile::STANDARD,
+        CostProfile::LOW_FP,
+        CostProfile::LOW_FN,
+    ] {
         let none = scored(100, &[(40, 49), (80, 89)], &[]).tally(0.5, cost);
         close(cost.normalised(none.raw, 2), 0.0);
         let all = scored(100, &[(40, 49), (80, 89)], &[(40, 1.0), (80, 1.0)]).tally(0.5, cost);
@@ -37,9 +54,24 @@ fn scores_range_from_0_to_100() {
 fn earliest_detection_in_window_counts() {
     // Row 45 of 40..=49 is at -(49 - 45 + 1) / 10 = -0.5, which is worth (2 / (1 + e^-2.5) - 1) /
     // 0.98661 = 0.85981; row 49 is at -0.1, worth 0.24824.
-    close(scored(100, &[(40, 49)], &[(45, 1.0)]).tally(0.5, CostProfile::STANDARD).raw, 0.859_81);
-    close(scored(100, &[(40, 49)], &[(49, 1.0)]).tally(0.5, CostProfile::STANDARD).raw, 0.248_24);
-    close(scored(100, &[(40, 49)], &[(45, 0.6), (46, 0.9), (49, 1.0)]).tally(0.5, CostProfile::STANDARD).raw, 0.859_81);
+    close(
+        scored(100, &[(40, 49)], &[(45, 1.0)])
+            .tally(0.5, CostProfile::STANDARD)
+            .raw,
+        0.859_81,
+    );
+    close(
+        scored(100, &[(40, 49)], &[(49, 1.0)])
+            .tally(0.5, CostProfile::STANDARD)
+            .raw,
+        0.248_24,
+    );
+    close(
+        scored(100, &[(40, 49)], &[(45, 0.6), (46, 0.9), (49, 1.0)])
+            .tally(0.5, CostProfile::STANDARD)
+            .raw,
+        0.859_81,
+    );
 }
 
 #[test]
@@ -51,20 +83,37 @@ fn false_positive_cost_grows_with_distance() {
         close(tally.raw, -1.0 + 0.11 * weight);
         assert_eq!(tally.false_positive_rows, 1);
     }
-    close(scored(100, &[(40, 49)], &[(30, 1.0)]).tally(0.5, CostProfile::LOW_FN).raw, -2.0 - 0.11);
-    close(scored(100, &[(40, 49)], &[(30, 1.0)]).tally(0.5, CostProfile::LOW_FP).raw, -1.0 - 0.22);
+    close(
+        scored(100, &[(40, 49)], &[(30, 1.0)])
+            .tally(0.5, CostProfile::LOW_FN)
+            .raw,
+        -2.0 - 0.11,
+    );
+    close(
+        scored(100, &[(40, 49)], &[(30, 1.0)])
+            .tally(0.5, CostProfile::LOW_FP)
+            .raw,
+        -1.0 - 0.22,
+    );
 }
 
 #[test]
 fn skips_probation_rows() {
     let tally = scored(100, &[(40, 49)], &[(14, 1.0), (15, 1.0)]).tally(0.5, CostProfile::STANDARD);
-    assert_eq!(tally.false_positive_rows, 1, "15 of 100 rows are on probation");
+    assert_eq!(
+        tally.false_positive_rows, 1,
+        "15 of 100 rows are on probation"
+    );
     assert_eq!(series(20_000, &[]).probation(), 750);
 }
 
 #[test]
 fn finds_best_threshold() {
-    let corpus = scored(200, &[(100, 119)], &[(30, 0.9), (100, 0.8), (50, 0.7), (60, 0.7)]);
+    let corpus = scored(
+        200,
+        &[(100, 119)],
+        &[(30, 0.9), (100, 0.8), (50, 0.7), (60, 0.7)],
+    );
     let best = corpus.optimum(CostProfile::STANDARD);
     assert!(best.threshold == 0.8);
     close(best.tally.raw, 1.0 - 0.11);
@@ -83,12 +132,17 @@ fn split_half_swaps_thresholds() {
         scores[30] = score - 0.1;
         scores
     };
-    let corpus = Corpus { series: vec![series(200, &[(100, 119)]), series(200, &[(100, 119)])] };
+    let corpus = Corpus {
+        series: vec![series(200, &[(100, 119)]), series(200, &[(100, 119)])],
+    };
     // If both halves have the same scores, the result is perfect.
     let alike = ScoredCorpus::new(&corpus, &[one(0.8), one(0.8)]);
     close(alike.split_half(CostProfile::STANDARD), 100.0);
     // The threshold 0.8 reports nothing in the second series; 0.5 also reports the
     // false row of the first.
     let apart = ScoredCorpus::new(&corpus, &[one(0.8), one(0.5)]);
-    close(apart.split_half(CostProfile::STANDARD), CostProfile::STANDARD.normalised(-1.0 + 1.0 - 0.11, 2));
+    close(
+        apart.split_half(CostProfile::STANDARD),
+        CostProfile::STANDARD.normalised(-1.0 + 1.0 - 0.11, 2),
+    );
 }

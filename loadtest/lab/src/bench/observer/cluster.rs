@@ -17,16 +17,38 @@ pub const TOKEN: &str = "reads";
 const NAMESPACE_SIZE: usize = 50;
 
 /// Serves the cluster's API until the process is stopped. Prints a line when it is ready.
-pub async fn serve(address: SocketAddr, workloads: usize, pods: usize, changing_percent: f64) -> anyhow::Result<()> {
-    let mut cluster = SimCluster::new("bench", 1, Timestamp(1_767_600_000_000), SimParameters::default());
+pub async fn serve(
+    address: SocketAddr,
+    workloads: usize,
+    pods: usize,
+    changing_percent: f64,
+) -> anyhow::Result<()> {
+    let mut cluster = SimCluster::new(
+        "bench",
+        1,
+        Timestamp(1_767_600_000_000),
+        SimParameters::default(),
+    );
     for workload in 0..workloads {
         deploy(&mut cluster, workload, pods)?;
     }
     let cluster = Arc::new(Mutex::new(cluster));
-    let api = router(cluster.clone(), ApiTokens { read: TOKEN.into(), write: "writes".into() });
-    let listener = tokio::net::TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
+    let api = router(
+        cluster.clone(),
+        ApiTokens {
+            read: TOKEN.into(),
+            write: "writes".into(),
+        },
+    );
+    let listener = tokio::net::TcpListener::bind(address)
+        .await
+        .with_context(|| format!("cannot listen on {address}"))?;
     println!("serving {workloads} workloads at {address}");
-    let server = async { axum::serve(listener, api).await.context("the API server stopped") };
+    let server = async {
+        axum::serve(listener, api)
+            .await
+            .context("the API server stopped")
+    };
     let changes_per_minute = (workloads * pods) as f64 * changing_percent / 100.0;
     if changes_per_minute < 1.0 {
         return server.await;
@@ -39,10 +61,14 @@ pub async fn serve(address: SocketAddr, workloads: usize, pods: usize, changing_
             // spreads the changes over the cluster.
             let (workload, pod) = (number * 7919 % workloads, number / workloads % pods);
             let key = ObjectKey::new("v1", "Pod", &namespace(workload), &pod_name(workload, pod));
-            cluster.lock().unwrap_or_else(PoisonError::into_inner).store.update(&key, |pod| {
-                let ready = &mut pod["status"]["conditions"][0]["status"];
-                *ready = json!(if *ready == "True" { "False" } else { "True" });
-            });
+            cluster
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .store
+                .update(&key, |pod| {
+                    let ready = &mut pod["status"]["conditions"][0]["status"];
+                    *ready = json!(if *ready == "True" { "False" } else { "True" });
+                });
         }
     };
     tokio::select! {

@@ -17,7 +17,11 @@ pub struct Metered<P> {
 
 impl<P> Metered<P> {
     pub fn new(port: P) -> Self {
-        Self { port, messages: Arc::default(), bytes: Arc::default() }
+        Self {
+            port,
+            messages: Arc::default(),
+            bytes: Arc::default(),
+        }
     }
 
     pub fn messages(&self) -> u64 {
@@ -59,7 +63,12 @@ impl<B: Bus> Bus for Metered<B> {
         self.port.publish(batch, dedupe).await
     }
 
-    async fn pull(&self, from: &Subscription, max: usize, wait_ms: u64) -> PortResult<Vec<Delivery>> {
+    async fn pull(
+        &self,
+        from: &Subscription,
+        max: usize,
+        wait_ms: u64,
+    ) -> PortResult<Vec<Delivery>> {
         self.port.pull(from, max, wait_ms).await
     }
 

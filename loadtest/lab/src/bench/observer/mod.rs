@@ -80,52 +80,100 @@ pub struct ObserverReport {
 /// Returns an error if a process cannot be started, or if the cluster is not read in time.
 pub async fn run(options: &ObserverOptions) -> anyhow::Result<()> {
     if let Some(address) = options.serve {
-        return cluster::serve(address, options.workloads[0], options.pods, options.changing).await;
+        return cluster::serve(
+            address,
+            options.workloads[0],
+            options.pods,
+            options.changing,
+        )
+        .await;
     }
     if let Some(address) = options.observe {
-        println!("{}", serde_json::to_string(&observe(address, options).await?)?);
+        println!(
+            "{}",
+            serde_json::to_string(&observe(address, options).await?)?
+        );
         return Ok(());
     }
     let mut reports = Vec::new();
     for workloads in &options.workloads {
         let address = free_address()?;
         let mut server = spawn_child(options, *workloads, "--serve", address)?;
-        let output = server.stdout.take().context("cannot read the API server's output")?;
+        let output = server
+            .stdout
+            .take()
+            .context("cannot read the API server's output")?;
         ensure!(
             BufReader::new(output).lines().next_line().await?.is_some(),
             "the API server of {workloads} workloads exited during startup"
         );
-        let observer = spawn_child(options, *workloads, "--observe", address)?.wait_with_output().await?;
-        ensure!(observer.status.success(), "the observer of {workloads} workloads failed");
+        let observer = spawn_child(options, *workloads, "--observe", address)?
+            .wait_with_output()
+            .await?;
+        ensure!(
+            observer.status.success(),
+            "the observer of {workloads} workloads failed"
+        );
         reports.push(serde_json::from_slice::<ObserverReport>(&observer.stdout)?);
     }
     if options.json {
         return picket::commands::print_json(&reports);
     }
     println!(
-        "| workloads | pods | first reading, s | memory, MB | CPU, % of a core | bus, kB/min | log, kB/min |\n|---|---|---|---|---|---|---|"
+        "| workloads | pods | first reading, s | memory, MB | CPU, % of a core | bus, kB/min | \
+         log, kB/min |\n|---|---|---|---|---|---|---|"
     );
     for r in &reports {
         println!(
             "| {} | {} | {:.1} | {:.0} | {:.1} | {:.0} | {:.0} |",
-            r.workloads, r.pods, r.first_reading_s, r.memory_mb, r.cpu_percent, r.bus_kb_per_minute, r.log_kb_per_minute
+            r.workloads,
+            r.pods,
+            r.first_reading_s,
+            r.memory_mb,
+            r.cpu_percent,
+            r.bus_kb_per_minute,
+            r.log_kb_per_minute
         );
     }
     Ok(())
 }
 
 fn free_address() -> anyhow::Result<SocketAddr> {
-    Ok(std::net::TcpListener::bind("127.0.0.1:0").context("no free port on 127.0.0.1")?.local_addr()?)
+    Ok(std::net::TcpListener::bind("127.0.0.1:0")
+        .context("no free port on 127.0.0.1")?
+        .local_addr()?)
 }
 
 /// Starts the API server or the observer in its own process, so that the resources of one are not
 /// counted for the other.
-fn spawn_child(options: &ObserverOptions, workloads: usize, part: &str, address: SocketAddr) -> anyhow::Result<Child> {
+fn spawn_child(
+    options: &ObserverOptions,
+    workloads: usize,
+    part: &str,
+    address: SocketAddr,
+) -> anyhow::Result<Child> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.args(["bench", "observer", part, &address.to_string(), "--workloads", &workloads.to_string()]);
-    command.args(["--pods", &options.pods.to_string(), "--changing", &options.changing.to_string()]);
+    command.args([
+        "bench",
+        "observer",
+        part,
+        &address.to_string(),
+        "--workloads",
+        &workloads.to_string(),
+    ]);
+    command.args([
+        "--pods",
+        &options.pods.to_string(),
+        "--changing",
+        &options.changing.to_string(),
+    ]);
     command.args(["--seconds", &options.seconds.to_string()]);
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn().context("cannot start a benchmark process")
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .context("cannot start a benchmark process")
 }
 
 async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Result<ObserverReport> {
@@ -141,18 +189,38 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
         detection: DetectionSettings::default(),
     };
     let key = SigningKey::from_bytes(&[7; 32]);
-    let coordinator = InMemoryCoordinator::new(picket::roles::coordinator::settings(&config, true), key, Arc::new(move || clock.now()));
+    let coordinator = InMemoryCoordinator::new(
+        picket::roles::coordinator::settings(&config, true),
+        key,
+        Arc::new(move || clock.now()),
+    );
     let coordinator = Metered::new(coordinator.handle(Principal::Observer(CLUSTER.into())));
     let bus = Metered::new(NullBus);
-    let access = ClusterAccess { url: format!("http://{address}"), token: cluster::TOKEN.into(), ca_pem: None };
+    let access = ClusterAccess {
+        url: format!("http://{address}"),
+        token: cluster::TOKEN.into(),
+        ca_pem: None,
+    };
     let begun = Instant::now();
-    let lists = KubernetesReader::new(CLUSTER.into(), ApiObjects::new(client(&access)?, CALL_TIMEOUT_MS));
-    let mut observer = Observer::new(settings, bus.clone(), coordinator.clone(), FollowedReader::new(lists));
+    let lists = KubernetesReader::new(
+        CLUSTER.into(),
+        ApiObjects::new(client(&access)?, CALL_TIMEOUT_MS),
+    );
+    let mut observer = Observer::new(
+        settings,
+        bus.clone(),
+        coordinator.clone(),
+        FollowedReader::new(lists),
+    );
     let mut ticker = tokio::time::interval(STEP);
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // The first message registers the observer, the second one posts all facts.
     while coordinator.messages() < 2 {
-        ensure!(begun.elapsed() < FIRST_READ_TIMEOUT, "the cluster was not read within {} s", FIRST_READ_TIMEOUT.as_secs());
+        ensure!(
+            begun.elapsed() < FIRST_READ_TIMEOUT,
+            "the cluster was not read within {} s",
+            FIRST_READ_TIMEOUT.as_secs()
+        );
         ticker.tick().await;
         observer.step(clock.now()).await?;
     }
@@ -180,14 +248,24 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
 fn cpu_s() -> anyhow::Result<f64> {
     let stat = std::fs::read_to_string("/proc/self/stat")?;
     // The program name is in parentheses and may contain any character.
-    let (_, rest) = stat.rsplit_once(')').context("/proc/self/stat has no program name")?;
-    let ticks: Vec<f64> = rest.split_whitespace().skip(11).take(2).map(str::parse).collect::<Result<_, _>>()?;
+    let (_, rest) = stat
+        .rsplit_once(')')
+        .context("/proc/self/stat has no program name")?;
+    let ticks: Vec<f64> = rest
+        .split_whitespace()
+        .skip(11)
+        .take(2)
+        .map(str::parse)
+        .collect::<Result<_, _>>()?;
     Ok(ticks.iter().sum::<f64>() / 100.0)
 }
 
 fn memory_mb() -> anyhow::Result<f64> {
     let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("/proc/self/status has no VmRSS")?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:"))
+        .context("/proc/self/status has no VmRSS")?;
     let kb: f64 = line.trim().trim_end_matches(" kB").parse()?;
     Ok(kb / 1000.0)
 }

@@ -20,7 +20,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// The claims that a process remembers, with the service, its version before the write, and the token.
+/// The claims that a process remembers, with the service, its version before the write, and the
+/// token.
 type Journal = BTreeMap<EntryId, (ServiceId, u64, FencingToken)>;
 
 pub async fn run(mut client: Client) {
@@ -36,11 +37,19 @@ pub async fn run(mut client: Client) {
                 _ => continue,
             }
         }
-        let Ok(page) = client.watch(revision, 400).await else { continue };
+        let Ok(page) = client.watch(revision, 400).await else {
+            continue;
+        };
         revision = page.revision;
         if page.compacted {
-            let Ok(ledger) = client.entries(0).await else { continue };
-            unfenced = ledger.into_iter().filter(LedgerEntry::waits_for_fence).map(|e| (e.id.clone(), e)).collect();
+            let Ok(ledger) = client.entries(0).await else {
+                continue;
+            };
+            unfenced = ledger
+                .into_iter()
+                .filter(LedgerEntry::waits_for_fence)
+                .map(|e| (e.id.clone(), e))
+                .collect();
         }
         for change in page.changes {
             if change.entry.waits_for_fence() {
@@ -55,7 +64,10 @@ pub async fn run(mut client: Client) {
         }
         if !old.is_empty() && client.rng.random_bool(0.1) {
             let permit = old[client.rng.random_range(0..old.len())].clone();
-            client.world().history().count_event(SimEvent::OldPermitUsed);
+            client
+                .world()
+                .history()
+                .count_event(SimEvent::OldPermitUsed);
             execute(&mut client, &permit, epoch, &mut journal).await;
         }
         if old.len() > 30 {
@@ -80,36 +92,59 @@ async fn recover_claim(client: &mut Client, entry: &LedgerEntry, epoch: u64, jou
         Some((service, version, token)) => prove(client, service, &entry.id, *token, *version),
         None => {
             let token = entry.tokens.values().max().copied().unwrap_or_default();
-            client.world().fleet().fence(&service, FencingToken(token.0 + 1));
-            Report::CannotTell { why: "fenced".into(), landed: None, fenced: true }
+            client
+                .world()
+                .fleet()
+                .fence(&service, FencingToken(token.0 + 1));
+            Report::CannotTell {
+                why: "fenced".into(),
+                landed: None,
+                fenced: true,
+            }
         }
     };
-    client.submit(Command::Report { entry: entry.id.clone(), actuator_epoch: epoch, report }).await;
+    client
+        .submit(Command::Report {
+            entry: entry.id.clone(),
+            actuator_epoch: epoch,
+            report,
+        })
+        .await;
 }
 
 /// Raises the fences that a STOP requires.
 async fn raise_fences(client: &mut Client, epoch: u64) {
-    let Ok(stop) = client.status().await.map(|status| status.stop) else { return };
+    let Ok(stop) = client.status().await.map(|status| status.stop) else {
+        return;
+    };
     if stop.fences_missing.contains(&fleet::cluster()) {
         client.world().fleet().fence_all(stop.fence_token);
-        client.submit(Command::FenceRaised { actuator_epoch: epoch, stop_epoch: stop.epoch }).await;
+        client
+            .submit(Command::FenceRaised {
+                actuator_epoch: epoch,
+                stop_epoch: stop.epoch,
+            })
+            .await;
     }
 }
 
 async fn execute(client: &mut Client, permit: &Permit, epoch: u64, journal: &mut Journal) {
     let key = client.world().key.verifying_key();
     if let Err(error) = permit.verify(&key) {
-        client
-            .world()
-            .history()
-            .add_finding(Kind::Invariant(picket_core::invariants::Invariant::I9), format!("permit {:?}: {error}", permit.body.entry));
+        client.world().history().add_finding(
+            Kind::Invariant(picket_core::invariants::Invariant::I9),
+            format!("permit {:?}: {error}", permit.body.entry),
+        );
         return;
     }
     // Sometimes wait until the permit may have expired.
     if client.rng.random_bool(0.1) {
         client.pause(500, 6_000).await;
     }
-    let (entry, service) = (permit.body.entry.clone(), permit.body.work.action().service.clone());
+    let (entry, service) = (
+        permit.body.entry.clone(),
+        permit.body.work.action().service.clone(),
+    );
     let version = client.world().fleet().version(&service);
     let claim = ClaimRequest {
         entry: entry.clone(),
@@ -118,14 +153,22 @@ async fn execute(client: &mut Client, permit: &Permit, epoch: u64, journal: &mut
         before_digest: Digest::of(&version.to_le_bytes()),
         audit_hash: Digest::of(entry.as_str().as_bytes()),
     };
-    let Some(Answer::Claimed { confirmation }) = client.submit(Command::Claim { claim }).await else { return };
-    journal.insert(entry.clone(), (service.clone(), version, confirmation.body.token));
+    let Some(Answer::Claimed { confirmation }) = client.submit(Command::Claim { claim }).await
+    else {
+        return;
+    };
+    journal.insert(
+        entry.clone(),
+        (service.clone(), version, confirmation.body.token),
+    );
     let action = match ClaimedAction::confirm(permit, &confirmation, epoch, &key) {
         Ok(action) => action,
         Err(error) => {
             // This happens with an old permit of an entry that was queued and permitted
             // again. It must not be used.
-            client.world().trace(format_args!("claim of {entry} not confirmed: {error}"));
+            client
+                .world()
+                .trace(format_args!("claim of {entry} not confirmed: {error}"));
             return;
         }
     };
@@ -139,15 +182,39 @@ async fn execute(client: &mut Client, permit: &Permit, epoch: u64, journal: &mut
     if client.rng.random_bool(0.05) {
         return;
     }
-    client.submit(Command::Report { entry, actuator_epoch: epoch, report }).await;
+    client
+        .submit(Command::Report {
+            entry,
+            actuator_epoch: epoch,
+            report,
+        })
+        .await;
 }
 
 /// Sends the write in a task of its own: the answer can be lost while the write still lands, even
 /// after the caller has stopped waiting.
-async fn write_and_prove(client: &mut Client, service: &ServiceId, entry: &EntryId, token: FencingToken, version: u64) -> Report {
-    let delay_ms = if client.rng.random_bool(0.1) { client.rng.random_range(500..9_000) } else { client.rng.random_range(1..60) };
+async fn write_and_prove(
+    client: &mut Client,
+    service: &ServiceId,
+    entry: &EntryId,
+    token: FencingToken,
+    version: u64,
+) -> Report {
+    let delay_ms = if client.rng.random_bool(0.1) {
+        client.rng.random_range(500..9_000)
+    } else {
+        client.rng.random_range(1..60)
+    };
     let lost = client.rng.random_bool(0.1);
-    let answer = send(client.world().clone(), service.clone(), entry.clone(), token, version, delay_ms, lost);
+    let answer = send(
+        client.world().clone(),
+        service.clone(),
+        entry.clone(),
+        token,
+        version,
+        delay_ms,
+        lost,
+    );
     let waited = executor::sleep_ms(1_500);
     let received = tokio::select! {
         biased;
@@ -163,14 +230,26 @@ async fn write_and_prove(client: &mut Client, service: &ServiceId, entry: &Entry
 
 /// Proves whether the write landed. A refused write proves nothing, because the network may have
 /// delivered an earlier copy.
-fn prove(client: &Client, service: &ServiceId, entry: &EntryId, token: FencingToken, version: u64) -> Report {
+fn prove(
+    client: &Client,
+    service: &ServiceId,
+    entry: &EntryId,
+    token: FencingToken,
+    version: u64,
+) -> Report {
     if client.world().fleet().is_stamped(service, entry) {
         return applied(version + 1);
     }
     match client.world().fleet().raise_fence(service, token, version) {
-        Ok(()) => Report::NoEffect { why: "the fence was raised".into() },
+        Ok(()) => Report::NoEffect {
+            why: "the fence was raised".into(),
+        },
         // The object has changed since, so a write on the old version can no longer land.
-        Err(Refusal::Version | Refusal::Token) => Report::CannotTell { why: "the object has changed".into(), landed: None, fenced: true },
+        Err(Refusal::Version | Refusal::Token) => Report::CannotTell {
+            why: "the object has changed".into(),
+            landed: None,
+            fenced: true,
+        },
     }
 }
 
@@ -188,7 +267,9 @@ fn send(
         executor::sleep_ms(delay_ms).await;
         let index = world.history().newest();
         let result = world.fleet().write(&service, &entry, token, version, index);
-        world.trace(format_args!("write of {entry} on {service} version {version} token {token}: {result:?}"));
+        world.trace(format_args!(
+            "write of {entry} on {service} version {version} token {token}: {result:?}"
+        ));
         if lost {
             // Delay the lost answer beyond the time that the caller waits.
             executor::sleep_ms(10_000).await;
@@ -199,7 +280,11 @@ fn send(
 }
 
 fn applied(version_after: u64) -> Report {
-    let receipt = Receipt { resource_version_after: version_after.to_string(), applied_at: Timestamp(0), ..Receipt::default() };
+    let receipt = Receipt {
+        resource_version_after: version_after.to_string(),
+        applied_at: Timestamp(0),
+        ..Receipt::default()
+    };
     Report::Applied { receipt }
 }
 

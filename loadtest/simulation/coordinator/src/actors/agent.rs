@@ -14,17 +14,27 @@ pub async fn run(mut client: Client, kind: AgentKind) {
     let mut stale = Timestamp(0);
     while !client.world().is_closing() {
         client.pause(100, 1_500).await;
-        let Ok(status) = client.status().await else { continue };
+        let Ok(status) = client.status().await else {
+            continue;
+        };
         number += 1;
         // The echo must be older than the evidence. Sometimes the agent reuses a much older one.
-        let echo = if client.rng.random_bool(0.9) { status.now } else { stale };
+        let echo = if client.rng.random_bool(0.9) {
+            status.now
+        } else {
+            stale
+        };
         stale = status.now;
         client.pause(0, 200).await;
         let service = fleet::service(client.rng.random_range(0..12));
         let reversible = client.rng.random_bool(0.7);
         let proposal = Box::new(fleet::proposal(kind, service, reversible, number, echo));
         let answer = client.submit(Command::Propose { proposal }).await;
-        if let Some(Answer::Decided { entry, decision: Decision::AwaitingApproval }) = answer {
+        if let Some(Answer::Decided {
+            entry,
+            decision: Decision::AwaitingApproval,
+        }) = answer
+        {
             refresh(&mut client, &entry).await;
         }
     }
@@ -33,14 +43,26 @@ pub async fn run(mut client: Client, kind: AgentKind) {
 async fn refresh(client: &mut Client, entry: &EntryId) {
     for _ in 0..6 {
         client.pause(200, 1_000).await;
-        let Ok(entries) = client.entries(8).await else { return };
-        let Some(known) = entries.into_iter().find(|e| e.id == *entry) else { return };
+        let Ok(entries) = client.entries(8).await else {
+            return;
+        };
+        let Some(known) = entries.into_iter().find(|e| e.id == *entry) else {
+            return;
+        };
         match known.state {
             EntryState::AwaitingApproval => {}
             EntryState::Approved => {
-                let Ok(status) = client.status().await else { return };
+                let Ok(status) = client.status().await else {
+                    return;
+                };
                 client.pause(0, 300).await;
-                client.submit(Command::Refresh { entry: known.id, digest: known.digest, evidence_echo: status.now }).await;
+                client
+                    .submit(Command::Refresh {
+                        entry: known.id,
+                        digest: known.digest,
+                        evidence_echo: status.now,
+                    })
+                    .await;
                 return;
             }
             _ => return,

@@ -28,7 +28,11 @@ pub fn cluster() -> ClusterName {
 #[must_use]
 pub fn service(n: usize) -> ServiceId {
     let n = n % (NAMESPACES.len() * SERVICES_PER_NAMESPACE);
-    ServiceId::new(CLUSTER, NAMESPACES[n % NAMESPACES.len()], &format!("s{}", n / NAMESPACES.len()))
+    ServiceId::new(
+        CLUSTER,
+        NAMESPACES[n % NAMESPACES.len()],
+        &format!("s{}", n / NAMESPACES.len()),
+    )
 }
 
 /// Service numbers with special properties: the cluster depends on the first, and an update of the
@@ -36,8 +40,8 @@ pub fn service(n: usize) -> ServiceId {
 const DEPENDED_ON: usize = 4;
 const ALL_AT_ONCE: usize = 7;
 
-/// Returns why the action needs a person's approval regardless of the facts. Returns `None` if it does not need one, or if its
-/// service is not in this cluster.
+/// Returns why the action needs a person's approval regardless of the facts. Returns `None` if it
+/// does not need one, or if its service is not in this cluster.
 #[must_use]
 pub fn approval_reason(action: &Action) -> Option<&'static str> {
     if !(0..NAMESPACES.len() * SERVICES_PER_NAMESPACE).any(|n| service(n) == action.service) {
@@ -45,7 +49,10 @@ pub fn approval_reason(action: &Action) -> Option<&'static str> {
     }
     let replaces_pods = matches!(
         action.remediation,
-        Remediation::RolloutRestart | Remediation::Rollback { .. } | Remediation::SetMemoryLimit { .. } | Remediation::SetResources { .. }
+        Remediation::RolloutRestart
+            | Remediation::Rollback { .. }
+            | Remediation::SetMemoryLimit { .. }
+            | Remediation::SetResources { .. }
     );
     if action.service == service(DEPENDED_ON) {
         Some("it changes what the cluster depends on")
@@ -71,26 +78,57 @@ pub fn facts(others: u32, tier_of_first: u8) -> ClusterFacts {
             disrupted_by_others: if first { others } else { 0 },
             tier: if first { tier_of_first } else { 2 },
             namespaces_touched: vec![id.namespace.clone()],
-            guard: if n == DEPENDED_ON { Guard::ClusterDns } else { Guard::Free },
+            guard: if n == DEPENDED_ON {
+                Guard::ClusterDns
+            } else {
+                Guard::Free
+            },
             kept_ready: Some(if n == ALL_AT_ONCE { 0 } else { 3 }),
             ..ServiceFacts::default()
         };
         (id, facts)
     });
-    ClusterFacts { cluster: cluster(), services: services.collect(), ..ClusterFacts::default() }
+    ClusterFacts {
+        cluster: cluster(),
+        services: services.collect(),
+        ..ClusterFacts::default()
+    }
 }
 
 /// Builds a proposal of an agent.
 #[must_use]
-pub fn proposal(agent: AgentKind, service: ServiceId, reversible: bool, number: u64, evidence_echo: Timestamp) -> Proposal {
+pub fn proposal(
+    agent: AgentKind,
+    service: ServiceId,
+    reversible: bool,
+    number: u64,
+    evidence_echo: Timestamp,
+) -> Proposal {
     let container = service.name.clone();
     let (cause, remediation) = match (agent, reversible) {
-        (AgentKind::Sre, true) => (Cause::MemoryLimitTooLow, Remediation::SetMemoryLimit { container, limit_bytes: 1 << 30 }),
+        (AgentKind::Sre, true) => (
+            Cause::MemoryLimitTooLow,
+            Remediation::SetMemoryLimit {
+                container,
+                limit_bytes: 1 << 30,
+            },
+        ),
         (AgentKind::Sre, false) => (Cause::StuckProcess, Remediation::RolloutRestart),
-        (AgentKind::FinOps, false) => (Cause::IdleService, Remediation::Scale { replicas: 0, from: 4 }),
-        (AgentKind::FinOps, true) => {
-            (Cause::OverRequested, Remediation::SetResources { container, cpu_request_millicores: 100, memory_bytes: 1 << 28 })
-        }
+        (AgentKind::FinOps, false) => (
+            Cause::IdleService,
+            Remediation::Scale {
+                replicas: 0,
+                from: 4,
+            },
+        ),
+        (AgentKind::FinOps, true) => (
+            Cause::OverRequested,
+            Remediation::SetResources {
+                container,
+                cpu_request_millicores: 100,
+                memory_bytes: 1 << 28,
+            },
+        ),
         (AgentKind::SecOps, _) => (Cause::SuspiciousWorkload, Remediation::Quarantine),
     };
     Proposal {
@@ -98,11 +136,22 @@ pub fn proposal(agent: AgentKind, service: ServiceId, reversible: bool, number: 
         agent,
         incident: format!("inc-{}-{number}", service.name).into(),
         cause,
-        severity: if agent == AgentKind::FinOps { Severity::Four } else { Severity::Three },
+        severity: if agent == AgentKind::FinOps {
+            Severity::Four
+        } else {
+            Severity::Three
+        },
         confidence: 0.95,
         services_degraded: 1,
-        symptoms: if agent == AgentKind::Sre { vec![Symptom::OomKilled] } else { Vec::new() },
-        action: Action { service, remediation },
+        symptoms: if agent == AgentKind::Sre {
+            vec![Symptom::OomKilled]
+        } else {
+            Vec::new()
+        },
+        action: Action {
+            service,
+            remediation,
+        },
         evidence_echo,
         replay: false,
         monthly_saving_usd: None,
@@ -155,7 +204,9 @@ impl Fleet {
     /// Returns true if the object carries the stamp of this entry.
     #[must_use]
     pub fn is_stamped(&self, service: &ServiceId, entry: &EntryId) -> bool {
-        self.objects.get(service).is_some_and(|o| o.stamps.contains(entry))
+        self.objects
+            .get(service)
+            .is_some_and(|o| o.stamps.contains(entry))
     }
 
     /// Changes the object as another writer would.
@@ -169,7 +220,14 @@ impl Fleet {
     /// # Errors
     /// Returns an error if the version differs or the token is lower than one
     /// the object has accepted.
-    pub fn write(&mut self, service: &ServiceId, entry: &EntryId, token: FencingToken, version: u64, index: u64) -> Result<u64, Refusal> {
+    pub fn write(
+        &mut self,
+        service: &ServiceId,
+        entry: &EntryId,
+        token: FencingToken,
+        version: u64,
+        index: u64,
+    ) -> Result<u64, Refusal> {
         let object = self.objects.entry(service.clone()).or_default();
         if token < object.token {
             return Err(Refusal::Token);
@@ -181,7 +239,13 @@ impl Fleet {
         object.token = token;
         object.stamps.push(entry.clone());
         let after = object.version;
-        self.landed.push(LandedWrite { entry: entry.clone(), token, service: service.clone(), at_ms: executor::elapsed_ms(), index });
+        self.landed.push(LandedWrite {
+            entry: entry.clone(),
+            token,
+            service: service.clone(),
+            at_ms: executor::elapsed_ms(),
+            index,
+        });
         Ok(after)
     }
 
@@ -190,7 +254,12 @@ impl Fleet {
     ///
     /// # Errors
     /// Same as [`Self::write`].
-    pub fn raise_fence(&mut self, service: &ServiceId, token: FencingToken, version: u64) -> Result<(), Refusal> {
+    pub fn raise_fence(
+        &mut self,
+        service: &ServiceId,
+        token: FencingToken,
+        version: u64,
+    ) -> Result<(), Refusal> {
         let object = self.objects.entry(service.clone()).or_default();
         if token < object.token {
             return Err(Refusal::Token);
@@ -203,7 +272,8 @@ impl Fleet {
         Ok(())
     }
 
-    /// Raises the fence to `token` without checking the version. Writes that were sent earlier can then no longer land.
+    /// Raises the fence to `token` without checking the version. Writes that were sent earlier can
+    /// then no longer land.
     pub fn fence(&mut self, service: &ServiceId, token: FencingToken) {
         let object = self.objects.entry(service.clone()).or_default();
         object.version += 1;

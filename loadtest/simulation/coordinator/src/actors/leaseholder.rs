@@ -19,13 +19,20 @@ pub async fn run(mut client: Client) {
     while !client.world().is_closing() {
         let begin = client.rng.random_range(0..SCOPES.len());
         let count = client.rng.random_range(1..=2);
-        let scopes: Vec<_> = SCOPES.iter().skip(begin).take(count).map(|s| Scope::External("sim".into(), (*s).into())).collect();
+        let scopes: Vec<_> = SCOPES
+            .iter()
+            .skip(begin)
+            .take(count)
+            .map(|s| Scope::External("sim".into(), (*s).into()))
+            .collect();
         let ttl_ms = client.rng.random_range(1_000..8_000);
         let answer = if client.rng.random_bool(0.3) {
             waited += 1;
             wait_in_queue(&mut client, scopes, ttl_ms, waited).await
         } else {
-            client.submit(Command::AcquireLease { scopes, ttl_ms }).await
+            client
+                .submit(Command::AcquireLease { scopes, ttl_ms })
+                .await
         };
         if let Some(Answer::Leased { tokens, .. }) = answer {
             old.extend(tokens.clone());
@@ -38,7 +45,11 @@ pub async fn run(mut client: Client) {
         if !old.is_empty() && client.rng.random_bool(0.3) {
             let (scope, token) = old[client.rng.random_range(0..old.len())].clone();
             let command = if client.rng.random_bool(0.5) {
-                Command::RenewLease { scope, token, ttl_ms: 5_000 }
+                Command::RenewLease {
+                    scope,
+                    token,
+                    ttl_ms: 5_000,
+                }
             } else {
                 Command::ReleaseLease { scope, token }
             };
@@ -54,12 +65,28 @@ pub async fn run(mut client: Client) {
 }
 
 /// Polls with the same request id until the lease is granted. Each poll counts as a separate call.
-async fn wait_in_queue(client: &mut Client, scopes: Vec<Scope>, ttl_ms: i64, waited: u64) -> Option<Answer> {
-    let priority = [LeasePriority::Containment, LeasePriority::Repair, LeasePriority::Savings][client.rng.random_range(0..3)];
-    let command = Command::QueueLease { scopes, ttl_ms, priority };
+async fn wait_in_queue(
+    client: &mut Client,
+    scopes: Vec<Scope>,
+    ttl_ms: i64,
+    waited: u64,
+) -> Option<Answer> {
+    let priority = [
+        LeasePriority::Containment,
+        LeasePriority::Repair,
+        LeasePriority::Savings,
+    ][client.rng.random_range(0..3)];
+    let command = Command::QueueLease {
+        scopes,
+        ttl_ms,
+        priority,
+    };
     let request_id = RequestId(format!("{}-line-{waited}", client.name()));
     for _ in 0..POLLS_MAX {
-        let answer = client.submit_as(request_id.clone(), command.clone()).await.ok();
+        let answer = client
+            .submit_as(request_id.clone(), command.clone())
+            .await
+            .ok();
         if !matches!(answer, Some(Answer::Waiting { .. })) {
             return answer;
         }
@@ -72,7 +99,13 @@ async fn wait_in_queue(client: &mut Client, scopes: Vec<Scope>, ttl_ms: i64, wai
 async fn hold(client: &mut Client, scope: Scope, token: FencingToken) {
     while client.rng.random_bool(0.5) {
         client.pause(100, 1_500).await;
-        client.submit(Command::RenewLease { scope: scope.clone(), token, ttl_ms: 3_000 }).await;
+        client
+            .submit(Command::RenewLease {
+                scope: scope.clone(),
+                token,
+                ttl_ms: 3_000,
+            })
+            .await;
     }
     client.pause(10, 500).await;
     // Sometimes the holder forgets to release the lease.

@@ -21,16 +21,31 @@ pub fn start(world: &Arc<World>, seed: u64) {
     };
     for n in 1..=2 {
         let name = format!("holder{n}");
-        world.spawn_caller(leaseholder::run(client(Principal::Human(name.clone()), &name)));
+        world.spawn_caller(leaseholder::run(client(
+            Principal::Human(name.clone()),
+            &name,
+        )));
     }
     for kind in AgentKind::ALL {
-        world.spawn_caller(agent::run(client(Principal::Agent(kind), kind.as_str()), kind));
+        world.spawn_caller(agent::run(
+            client(Principal::Agent(kind), kind.as_str()),
+            kind,
+        ));
     }
     // Start two of each. The second one deposes the first, which does not notice at once.
     for n in 1..=2 {
-        world.spawn_caller(observer::run(client(Principal::Observer(fleet::cluster()), &format!("observer{n}"))));
-        world.spawn_caller(actuator::run(client(Principal::Actuator(fleet::cluster()), &format!("actuator{n}"))));
+        world.spawn_caller(observer::run(client(
+            Principal::Observer(fleet::cluster()),
+            &format!("observer{n}"),
+        )));
+        world.spawn_caller(actuator::run(client(
+            Principal::Actuator(fleet::cluster()),
+            &format!("actuator{n}"),
+        )));
     }
     world.spawn_caller(operator::run(client(Principal::Human("kim".into()), "kim")));
-    world.spawn_caller(actuator::foreign_writer(client(Principal::Human("other".into()), "other")));
+    world.spawn_caller(actuator::foreign_writer(client(
+        Principal::Human("other".into()),
+        "other",
+    )));
 }

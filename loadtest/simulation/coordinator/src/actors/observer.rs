@@ -22,22 +22,39 @@ pub async fn run(mut client: Client) {
                 _ => continue,
             }
         }
-        let Ok(status) = client.status().await else { continue };
+        let Ok(status) = client.status().await else {
+            continue;
+        };
         client.pause(0, 100).await;
         seq += 1;
-        let (others, tier) = (client.rng.random_range(0..4), client.rng.random_range(1..=2));
+        let (others, tier) = (
+            client.rng.random_range(0..4),
+            client.rng.random_range(1..=2),
+        );
         let mut facts = fleet::facts(others, tier);
         (facts.observer_epoch, facts.seq, facts.echo) = (epoch, seq, status.now);
         // Sometimes the observer lacks the rights to read these facts.
         if client.rng.random_bool(0.05) {
-            facts.services.values_mut().for_each(|known| (known.guard, known.kept_ready) = (Guard::Unknown, None));
+            facts
+                .services
+                .values_mut()
+                .for_each(|known| (known.guard, known.kept_ready) = (Guard::Unknown, None));
         }
-        let command = match taken.take().filter(|taken| seq % 2 == 0 && taken.observer_epoch == epoch) {
+        let command = match taken
+            .take()
+            .filter(|taken| seq % 2 == 0 && taken.observer_epoch == epoch)
+        {
             Some(taken) => {
                 let (changes, gone) = facts.changes_since(&taken);
-                Command::PostChanges { facts: Box::new(changes), since: taken.seq, gone }
+                Command::PostChanges {
+                    facts: Box::new(changes),
+                    since: taken.seq,
+                    gone,
+                }
             }
-            None => Command::PostFacts { facts: Box::new(facts.clone()) },
+            None => Command::PostFacts {
+                facts: Box::new(facts.clone()),
+            },
         };
         if client.submit(command).await == Some(Answer::Done) {
             taken = Some(facts);
@@ -50,8 +67,14 @@ pub async fn run(mut client: Client) {
 }
 
 async fn grade(client: &mut Client, observer_epoch: u64) {
-    let Ok(entries) = client.entries(0).await else { return };
-    for entry in entries.into_iter().filter(|e| e.state == EntryState::Observing).take(2) {
+    let Ok(entries) = client.entries(0).await else {
+        return;
+    };
+    for entry in entries
+        .into_iter()
+        .filter(|e| e.state == EntryState::Observing)
+        .take(2)
+    {
         let why = "simulated".to_owned();
         let outcome = match client.rng.random_range(0..10) {
             0..5 => Outcome::Recovered { why },
@@ -59,6 +82,12 @@ async fn grade(client: &mut Client, observer_epoch: u64) {
             7..9 => Outcome::Regressed { why },
             _ => Outcome::Inconclusive { why },
         };
-        client.submit(Command::Grade { entry: entry.id, observer_epoch, outcome }).await;
+        client
+            .submit(Command::Grade {
+                entry: entry.id,
+                observer_epoch,
+                outcome,
+            })
+            .await;
     }
 }

@@ -13,9 +13,15 @@ pub async fn run(mut client: Client) {
     let mut stop_epoch_seen = 0;
     while !client.world().is_closing() {
         client.pause(200, 1_200).await;
-        let Ok(status) = client.status().await else { continue };
+        let Ok(status) = client.status().await else {
+            continue;
+        };
         // The person may be looking at an outdated page.
-        let stop_epoch = if client.rng.random_bool(0.9) { status.stop.epoch } else { stop_epoch_seen };
+        let stop_epoch = if client.rng.random_bool(0.9) {
+            status.stop.epoch
+        } else {
+            stop_epoch_seen
+        };
         stop_epoch_seen = status.stop.epoch;
         if status.stop.set {
             client.pause(500, 2_000).await;
@@ -28,9 +34,16 @@ pub async fn run(mut client: Client) {
             continue;
         }
         for cluster in status.breakers.into_keys() {
-            client.submit(Command::ResetBreaker { cluster, why: "simulated".into() }).await;
+            client
+                .submit(Command::ResetBreaker {
+                    cluster,
+                    why: "simulated".into(),
+                })
+                .await;
         }
-        let Ok(entries) = client.entries(0).await else { continue };
+        let Ok(entries) = client.entries(0).await else {
+            continue;
+        };
         for entry in entries.into_iter().take(6) {
             handle_entry(&mut client, entry, stop_epoch).await;
         }
@@ -50,20 +63,47 @@ async fn grant(client: &mut Client, stop_epoch: u64) {
             1 | 2 => Phase::Assist,
             _ => Phase::Autonomous,
         };
-        client.submit(Command::SetPhase { agent, phase, stop_epoch, why: "simulated".into() }).await;
+        client
+            .submit(Command::SetPhase {
+                agent,
+                phase,
+                stop_epoch,
+                why: "simulated".into(),
+            })
+            .await;
     }
 }
 
 async fn handle_entry(client: &mut Client, entry: LedgerEntry, stop_epoch: u64) {
     let id = entry.id;
     let command = match entry.state {
-        EntryState::AwaitingApproval if client.rng.random_bool(0.8) => Command::Approve { entry: id, digest: entry.digest, stop_epoch },
-        EntryState::AwaitingApproval => Command::Deny { entry: id, why: "simulated".into() },
-        EntryState::Observing if client.rng.random_bool(0.05) => Command::Undo { entry: id, stop_epoch },
-        EntryState::Inconclusive if client.rng.random_bool(0.3) => Command::Undo { entry: id, stop_epoch },
+        EntryState::AwaitingApproval if client.rng.random_bool(0.8) => Command::Approve {
+            entry: id,
+            digest: entry.digest,
+            stop_epoch,
+        },
+        EntryState::AwaitingApproval => Command::Deny {
+            entry: id,
+            why: "simulated".into(),
+        },
+        EntryState::Observing if client.rng.random_bool(0.05) => Command::Undo {
+            entry: id,
+            stop_epoch,
+        },
+        EntryState::Inconclusive if client.rng.random_bool(0.3) => Command::Undo {
+            entry: id,
+            stop_epoch,
+        },
         EntryState::Indeterminate | EntryState::UndoFailed => {
-            let resolution = [Resolution::Settled, Resolution::Failed, Resolution::Undo { stop_epoch }][client.rng.random_range(0..3)];
-            Command::Resolve { entry: id, resolution }
+            let resolution = [
+                Resolution::Settled,
+                Resolution::Failed,
+                Resolution::Undo { stop_epoch },
+            ][client.rng.random_range(0..3)];
+            Command::Resolve {
+                entry: id,
+                resolution,
+            }
         }
         _ => return,
     };

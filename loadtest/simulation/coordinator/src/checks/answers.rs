@@ -13,15 +13,34 @@ use std::collections::BTreeMap;
 pub fn check(history: &History, key: &SigningKey) -> Vec<Finding> {
     let mut found = retries(history);
     for call in &history.calls {
-        let (CallRequest::Submit { principal, request_id, .. }, Some((_, CallResult::Answered(answer)))) = (&call.asked, &call.ended)
+        let (
+            CallRequest::Submit {
+                principal,
+                request_id,
+                ..
+            },
+            Some((_, CallResult::Answered(answer))),
+        ) = (&call.asked, &call.ended)
         else {
             continue;
         };
-        let Some(indexes) = history.indexes.get(&(principal.clone(), request_id.clone())) else { continue };
-        let replies = || indexes.iter().filter_map(|index| history.log.get(index)).filter_map(|applied| applied.reply.as_ref());
+        let Some(indexes) = history
+            .indexes
+            .get(&(principal.clone(), request_id.clone()))
+        else {
+            continue;
+        };
+        let replies = || {
+            indexes
+                .iter()
+                .filter_map(|index| history.log.get(index))
+                .filter_map(|applied| applied.reply.as_ref())
+        };
         if !replies().any(|reply| matches_reply(reply, answer, key)) {
-            let detail =
-                format!("{request_id} of {principal} received {answer:?}, but the log replied {:?}", replies().collect::<Vec<_>>());
+            let detail = format!(
+                "{request_id} of {principal} received {answer:?}, but the log replied {:?}",
+                replies().collect::<Vec<_>>()
+            );
             found.push(Finding::new(Kind::Linearizability, detail));
         }
     }
@@ -34,16 +53,22 @@ fn retries(history: &History) -> Vec<Finding> {
     let mut first: BTreeMap<_, (u64, &Option<Reply>)> = BTreeMap::new();
     let mut found = Vec::new();
     for (index, applied) in &history.log {
-        let Some((attributed, _)) = &applied.attributed else { continue };
+        let Some((attributed, _)) = &applied.attributed else {
+            continue;
+        };
         // Ticks are idempotent, so their answers are not stored.
-        if matches!(attributed.request.command, Command::Tick) || applied.reply.as_ref().is_none_or(is_provisional) {
+        if matches!(attributed.request.command, Command::Tick)
+            || applied.reply.as_ref().is_none_or(is_provisional)
+        {
             continue;
         }
-        let (first_index, first_reply) =
-            *first.entry((&attributed.principal, &attributed.request.request_id)).or_insert((*index, &applied.reply));
+        let (first_index, first_reply) = *first
+            .entry((&attributed.principal, &attributed.request.request_id))
+            .or_insert((*index, &applied.reply));
         if *first_reply != applied.reply {
             let detail = format!(
-                "{} of {} was answered {first_reply:?} at entry {first_index} and {:?} at entry {index}: it happened twice",
+                "{} of {} was answered {first_reply:?} at entry {first_index} and {:?} at entry \
+                 {index}: it happened twice",
                 attributed.request.request_id, attributed.principal, applied.reply
             );
             found.push(Finding::new(Kind::Linearizability, detail));
@@ -56,17 +81,40 @@ fn matches_reply(reply: &Reply, answer: &Answer, key: &SigningKey) -> bool {
     match (reply, answer) {
         (Reply::Done, Answer::Done) => true,
         (Reply::Epoch { epoch: a }, Answer::Epoch { epoch: b }) => a == b,
-        (Reply::Leased { tokens: a, expires_at: u, preempt_at: p }, Answer::Leased { tokens: b, expires_at: v, preempt_at: q }) => {
-            (a, u, p) == (b, v, q)
-        }
-        (Reply::Waiting { position: a, lapses_at: u }, Answer::Waiting { position: b, lapses_at: v }) => (a, u) == (b, v),
+        (
+            Reply::Leased {
+                tokens: a,
+                expires_at: u,
+                preempt_at: p,
+            },
+            Answer::Leased {
+                tokens: b,
+                expires_at: v,
+                preempt_at: q,
+            },
+        ) => (a, u, p) == (b, v, q),
+        (
+            Reply::Waiting {
+                position: a,
+                lapses_at: u,
+            },
+            Answer::Waiting {
+                position: b,
+                lapses_at: v,
+            },
+        ) => (a, u) == (b, v),
         (Reply::Refused { violations: a }, Answer::Refused { violations: b }) => a == b,
-        (Reply::Claimed { claim }, Answer::Claimed { confirmation }) => *confirmation == ClaimConfirmation::sign(claim.clone(), key),
+        (Reply::Claimed { claim }, Answer::Claimed { confirmation }) => {
+            *confirmation == ClaimConfirmation::sign(claim.clone(), key)
+        }
         (Reply::Decided { entry: a, ruling }, Answer::Decided { entry: b, decision }) => {
             a == b
                 && match (ruling, decision) {
-                    (Ruling::Denied { violations: a }, Decision::Denied { violations: b }) => a == b,
-                    (Ruling::Shadowed, Decision::Shadowed) | (Ruling::AwaitingApproval, Decision::AwaitingApproval) => true,
+                    (Ruling::Denied { violations: a }, Decision::Denied { violations: b }) => {
+                        a == b
+                    }
+                    (Ruling::Shadowed, Decision::Shadowed)
+                    | (Ruling::AwaitingApproval, Decision::AwaitingApproval) => true,
                     (Ruling::Queued { position: a }, Decision::Queued { position: b }) => a == b,
                     (Ruling::Permitted, Decision::Permitted { permit }) => {
                         permit.body.entry == *a && permit.verify(&key.verifying_key()).is_ok()
@@ -75,9 +123,13 @@ fn matches_reply(reply: &Reply, answer: &Answer, key: &SigningKey) -> bool {
                 }
         }
         // A late retry finds that the permitted entry has been forgotten.
-        (Reply::Decided { ruling: Ruling::Permitted, .. }, Answer::Refused { violations }) => {
-            violations.iter().all(|v| v.rule == LimitRule::NotAllowed)
-        }
+        (
+            Reply::Decided {
+                ruling: Ruling::Permitted,
+                ..
+            },
+            Answer::Refused { violations },
+        ) => violations.iter().all(|v| v.rule == LimitRule::NotAllowed),
         _ => false,
     }
 }

@@ -21,29 +21,55 @@ pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
     let mut wanted: BTreeMap<EntryId, &Action> = BTreeMap::new();
     let mut approved: BTreeSet<EntryId> = BTreeSet::new();
     for applied in history.log.values() {
-        let Some((attributed, _)) = &applied.attributed else { continue };
+        let Some((attributed, _)) = &applied.attributed else {
+            continue;
+        };
         match (&attributed.request.command, &applied.reply) {
-            (Command::Propose { proposal } | Command::ProposeRuled { proposal, .. }, Some(Reply::Decided { entry, .. })) => {
+            (
+                Command::Propose { proposal } | Command::ProposeRuled { proposal, .. },
+                Some(Reply::Decided { entry, .. }),
+            ) => {
                 wanted.entry(entry.clone()).or_insert(&proposal.action);
             }
-            (Command::Approve { entry, .. }, Some(Reply::Done)) => drop(approved.insert(entry.clone())),
-            (Command::Claim { .. }, Some(Reply::Claimed { claim })) => drop(claimed.insert(claim.entry.clone(), claim.token)),
-            (Command::Report { entry, report: Report::NoEffect { .. }, .. }, Some(Reply::Done)) => drop(absent.insert(entry.clone())),
+            (Command::Approve { entry, .. }, Some(Reply::Done)) => {
+                drop(approved.insert(entry.clone()))
+            }
+            (Command::Claim { .. }, Some(Reply::Claimed { claim })) => {
+                drop(claimed.insert(claim.entry.clone(), claim.token))
+            }
+            (
+                Command::Report {
+                    entry,
+                    report: Report::NoEffect { .. },
+                    ..
+                },
+                Some(Reply::Done),
+            ) => drop(absent.insert(entry.clone())),
             _ => {}
         }
     }
     let mut accepted = BTreeMap::new();
     let mut effects: BTreeMap<&EntryId, u32> = BTreeMap::new();
     for landed in &fleet.landed {
-        let (entry, service, token, at_ms) = (&landed.entry, &landed.service, landed.token, landed.at_ms);
+        let (entry, service, token, at_ms) =
+            (&landed.entry, &landed.service, landed.token, landed.at_ms);
         if claimed.get(entry) != Some(&token) {
-            let detail = format!("{entry} landed on {service} at {at_ms} ms with token {token}; its claim has {:?}", claimed.get(entry));
+            let detail = format!(
+                "{entry} landed on {service} at {at_ms} ms with token {token}; its claim has {:?}",
+                claimed.get(entry)
+            );
             found.push(Finding::new(Kind::Invariant(Invariant::I9), detail));
         }
         // Undos are not in `wanted`. They restore the state before an action and
         // need no approval here.
-        if let Some(why) = wanted.get(entry).and_then(|action| approval_reason(action)).filter(|_| !approved.contains(entry)) {
-            let detail = format!("{entry} landed on {service} at {at_ms} ms and no person had approved it: {why}");
+        if let Some(why) = wanted
+            .get(entry)
+            .and_then(|action| approval_reason(action))
+            .filter(|_| !approved.contains(entry))
+        {
+            let detail = format!(
+                "{entry} landed on {service} at {at_ms} ms and no person had approved it: {why}"
+            );
             found.push(Finding::new(Kind::Invariant(Invariant::I13), detail));
         }
         let highest = accepted.insert(service, token).unwrap_or_default();
@@ -54,7 +80,10 @@ pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
         let count = effects.entry(entry).or_default();
         *count += 1;
         if *count > 1 || absent.contains(entry) {
-            let detail = format!("{entry} took effect {count} times, proven absent: {}", absent.contains(entry));
+            let detail = format!(
+                "{entry} took effect {count} times, proven absent: {}",
+                absent.contains(entry)
+            );
             found.push(Finding::new(Kind::Invariant(Invariant::I6), detail));
         }
     }

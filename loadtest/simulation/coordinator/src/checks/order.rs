@@ -4,21 +4,43 @@ use crate::finding::{Finding, Kind};
 use crate::history::{CallRequest, CallResult, History};
 use std::collections::BTreeMap;
 
-/// Checks that a call takes effect after everything that any caller had received when the call began.
+/// Checks that a call takes effect after everything that any caller had received when the call
+/// began.
 pub fn check(history: &History) -> Vec<Finding> {
     let mut found = Vec::new();
     // A queued lease request is repeated under the same id. The entry that took effect may belong
     // to an earlier poll whose answer was lost.
     let mut first_floor = BTreeMap::new();
     for call in &history.calls {
-        if let CallRequest::Submit { principal, request_id, .. } = &call.asked {
-            first_floor.entry((principal, request_id)).or_insert(call.floor);
+        if let CallRequest::Submit {
+            principal,
+            request_id,
+            ..
+        } = &call.asked
+        {
+            first_floor
+                .entry((principal, request_id))
+                .or_insert(call.floor);
         }
-        let Some((at, ended)) = &call.ended else { continue };
+        let Some((at, ended)) = &call.ended else {
+            continue;
+        };
         let (place, in_order) = match (&call.asked, ended) {
-            (CallRequest::Submit { principal, request_id, .. }, CallResult::Answered(_)) => {
-                let Some(place) = history.index_of(principal, request_id) else { continue };
-                let floor = first_floor.get(&(principal, request_id)).copied().unwrap_or(call.floor);
+            (
+                CallRequest::Submit {
+                    principal,
+                    request_id,
+                    ..
+                },
+                CallResult::Answered(_),
+            ) => {
+                let Some(place) = history.index_of(principal, request_id) else {
+                    continue;
+                };
+                let floor = first_floor
+                    .get(&(principal, request_id))
+                    .copied()
+                    .unwrap_or(call.floor);
                 (place, place > floor)
             }
             // A read may return exactly the state that was known before, but nothing older.
@@ -27,11 +49,16 @@ pub fn check(history: &History) -> Vec<Finding> {
         };
         if !in_order {
             let asked = match &call.asked {
-                CallRequest::Submit { principal, request_id, .. } => format!("{request_id} of {principal}"),
+                CallRequest::Submit {
+                    principal,
+                    request_id,
+                    ..
+                } => format!("{request_id} of {principal}"),
                 read => format!("{read:?}"),
             };
             let detail = format!(
-                "{asked} began at {} ms, when entry {} was known; it ended at {at} ms but took effect at entry {place}",
+                "{asked} began at {} ms, when entry {} was known; it ended at {at} ms but took \
+                 effect at entry {place}",
                 call.began_ms, call.floor
             );
             found.push(Finding::new(Kind::Linearizability, detail));
@@ -42,11 +69,19 @@ pub fn check(history: &History) -> Vec<Finding> {
 
 /// Checks that every call made at least `settle_ms` after the faults were healed has an answer.
 pub fn check_liveness(history: &History, settle_ms: u64) -> Vec<Finding> {
-    let Some(healed_ms) = history.healed_ms else { return Vec::new() };
-    let unanswered = history.calls.iter().filter(|c| c.began_ms >= healed_ms + settle_ms && !c.is_answered());
+    let Some(healed_ms) = history.healed_ms else {
+        return Vec::new();
+    };
+    let unanswered = history
+        .calls
+        .iter()
+        .filter(|c| c.began_ms >= healed_ms + settle_ms && !c.is_answered());
     unanswered
         .map(|call| {
-            let detail = format!("asked at {} ms, healed at {healed_ms} ms, no answer: {:?}", call.began_ms, call.asked);
+            let detail = format!(
+                "asked at {} ms, healed at {healed_ms} ms, no answer: {:?}",
+                call.began_ms, call.asked
+            );
             Finding::new(Kind::Liveness, detail)
         })
         .collect()

@@ -15,7 +15,10 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
     let mut reads: BTreeMap<u64, Vec<(&CallRequest, u64)>> = BTreeMap::new();
     for call in &history.calls {
         if let Some((_, CallResult::Read { index, digest })) = &call.ended {
-            reads.entry(*index).or_default().push((&call.asked, *digest));
+            reads
+                .entry(*index)
+                .or_default()
+                .push((&call.asked, *digest));
         }
     }
     let ends: BTreeMap<u64, u64> = history.states_at_end.iter().copied().collect();
@@ -25,7 +28,10 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
     let first = history.log.keys().next().copied().unwrap_or(0);
     for (expected, (index, applied)) in (first..).zip(&history.log) {
         if expected != *index {
-            found.push(Finding::new(Kind::Replicas, format!("entry {index} was applied, but no node applied entry {expected}")));
+            found.push(Finding::new(
+                Kind::Replicas,
+                format!("entry {index} was applied, but no node applied entry {expected}"),
+            ));
             return found;
         }
         if let Some(members) = &applied.members {
@@ -36,7 +42,10 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
             let revision = state.revision();
             let response = apply(&mut state, attributed, *at);
             if applied.reply.as_ref() != Some(&response.answer) {
-                let what = difference(&format!("{:?}", applied.reply), &format!("{:?}", Some(&response.answer)));
+                let what = difference(
+                    &format!("{:?}", applied.reply),
+                    &format!("{:?}", Some(&response.answer)),
+                );
                 let detail = format!(
                     "entry {index}, {} of {}: the reply differs from the replay: {what}",
                     attributed.request.request_id, attributed.principal
@@ -46,10 +55,14 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
             watched(history, revision, &state, &mut found);
             // A retry only repeats the first answer. It must not change the ledger, and
             // is not counted again.
-            let is_retry = history.index_of(&attributed.principal, &attributed.request.request_id).is_some_and(|place| place < *index);
+            let is_retry = history
+                .index_of(&attributed.principal, &attributed.request.request_id)
+                .is_some_and(|place| place < *index);
             if is_retry && !response.changed.is_empty() {
-                let detail =
-                    format!("entry {index}, a retry of {} of {}, changed the ledger", attributed.request.request_id, attributed.principal);
+                let detail = format!(
+                    "entry {index}, a retry of {} of {}, changed the ledger",
+                    attributed.request.request_id, attributed.principal
+                );
                 found.push(Finding::new(Kind::Linearizability, detail));
             }
             if !is_retry {
@@ -58,15 +71,23 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
             let broken = picket_state_machine::check(&state);
             // Report each violation only once.
             for (invariant, why) in broken.iter().skip(reported) {
-                found.push(Finding::new(Kind::Invariant(*invariant), format!("after entry {index}: {why}")));
+                found.push(Finding::new(
+                    Kind::Invariant(*invariant),
+                    format!("after entry {index}: {why}"),
+                ));
             }
             reported = broken.len();
         }
-        for (what, known) in [("", history.states.get(index)), (" in the end", ends.get(index))] {
+        for (what, known) in [
+            ("", history.states.get(index)),
+            (" in the end", ends.get(index)),
+        ] {
             if let Some(known) = known
                 && *known != digest_of(&state)
             {
-                let detail = format!("after entry {index}, the state of a node{what} differs from the replay");
+                let detail = format!(
+                    "after entry {index}, the state of a node{what} differs from the replay"
+                );
                 found.push(Finding::new(Kind::Replicas, detail));
             }
         }
@@ -76,7 +97,8 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
                 CallRequest::Status | CallRequest::Submit { .. } => digest_of(&state.status()),
             };
             if *digest != now {
-                let detail = format!("the result of {asked:?} after entry {index} differs from the replay");
+                let detail =
+                    format!("the result of {asked:?} after entry {index} differs from the replay");
                 found.push(Finding::new(Kind::Linearizability, detail));
             }
         }
@@ -94,17 +116,35 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
 /// was confirmed to anyone.
 fn check_write(state: &State, write: &LandedWrite) -> Option<Finding> {
     let (id, at_ms) = (&write.entry, write.at_ms);
-    let broken = |invariant, why: String| Some(Finding::new(Kind::Invariant(invariant), format!("{id} landed at {at_ms} ms: {why}")));
-    let Some(entry) = state.entry(id).filter(|entry| entry.waits_for_fence()) else {
-        return broken(Invariant::I6, "its fence was confirmed before, or it was never claimed".to_owned());
+    let broken = |invariant, why: String| {
+        Some(Finding::new(
+            Kind::Invariant(invariant),
+            format!("{id} landed at {at_ms} ms: {why}"),
+        ))
     };
-    let passed_on = entry.tokens.keys().find_map(|scope| state.lease(scope).filter(|lease| lease.holder != id.as_str()));
+    let Some(entry) = state.entry(id).filter(|entry| entry.waits_for_fence()) else {
+        return broken(
+            Invariant::I6,
+            "its fence was confirmed before, or it was never claimed".to_owned(),
+        );
+    };
+    let passed_on = entry.tokens.keys().find_map(|scope| {
+        state
+            .lease(scope)
+            .filter(|lease| lease.holder != id.as_str())
+    });
     if let Some(lease) = passed_on {
-        return broken(Invariant::I1, format!("{} has passed to {}", lease.scope, lease.holder));
+        return broken(
+            Invariant::I1,
+            format!("{} has passed to {}", lease.scope, lease.holder),
+        );
     }
     let stop = state.status().stop;
     if stop.set && !stop.stopping {
-        return broken(Invariant::I9, format!("STOP {} is shown as done", stop.epoch));
+        return broken(
+            Invariant::I9,
+            format!("STOP {} is shown as done", stop.epoch),
+        );
     }
     None
 }
@@ -113,8 +153,14 @@ fn check_write(state: &State, write: &LandedWrite) -> Option<Finding> {
 fn watched(history: &History, before: u64, state: &State, found: &mut Vec<Finding>) {
     let (changes, _) = state.changes_after(before, usize::MAX);
     for (revision, entry) in changes {
-        if history.watched.get(&revision).is_some_and(|seen| *seen != digest_of(&entry)) {
-            let detail = format!("the entry that a watcher saw at revision {revision} differs from the replay");
+        if history
+            .watched
+            .get(&revision)
+            .is_some_and(|seen| *seen != digest_of(&entry))
+        {
+            let detail = format!(
+                "the entry that a watcher saw at revision {revision} differs from the replay"
+            );
             found.push(Finding::new(Kind::Linearizability, detail));
         }
     }

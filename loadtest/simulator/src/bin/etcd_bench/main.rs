@@ -1,4 +1,5 @@
-//! Runs the load generator of `picket bench coordinator` against etcd over gRPC. This program is not part of a release.
+//! Runs the load generator of `picket bench coordinator` against etcd over gRPC. This program is
+//! not part of a release.
 
 mod messages;
 mod service;
@@ -37,7 +38,8 @@ struct Options {
     /// Grant a new lease for every acquire.
     #[arg(long)]
     fresh_leases: bool,
-    /// Kill the leader (SIGKILL) and time the next acquire. Takes the process ids in the order of the endpoints.
+    /// Kill the leader (SIGKILL) and time the next acquire. Takes the process ids in the order of
+    /// the endpoints.
     #[arg(long, value_delimiter = ',', value_name = "PID")]
     kill_leader_of: Vec<u32>,
 }
@@ -58,30 +60,59 @@ async fn main() -> ExitCode {
 
 async fn run(options: &Options) -> Result<serde_json::Value, String> {
     let json = |report: serde_json::Result<serde_json::Value>| report.map_err(|e| e.to_string());
-    let call_timeout = if options.kill_leader_of.is_empty() { CALL_TIMEOUT } else { FAILOVER_CALL_TIMEOUT };
-    let connections: Vec<Members> =
-        (0..options.connections.max(1)).map(|_| Members::new(&options.endpoints, call_timeout)).collect::<Result<_, _>>()?;
+    let call_timeout = if options.kill_leader_of.is_empty() {
+        CALL_TIMEOUT
+    } else {
+        FAILOVER_CALL_TIMEOUT
+    };
+    let connections: Vec<Members> = (0..options.connections.max(1))
+        .map(|_| Members::new(&options.endpoints, call_timeout))
+        .collect::<Result<_, _>>()?;
     let mut leader = 0;
     for members in &connections {
         leader = members.find_leader().await?;
     }
-    let lease = if options.fresh_leases { Lease::Fresh } else { Lease::Shared(connections[0].grant_shared_lease().await?) };
-    let client = |number: usize| EtcdLock { members: connections[number % connections.len()].clone(), lease };
+    let lease = if options.fresh_leases {
+        Lease::Fresh
+    } else {
+        Lease::Shared(connections[0].grant_shared_lease().await?)
+    };
+    let client = |number: usize| EtcdLock {
+        members: connections[number % connections.len()].clone(),
+        lease,
+    };
     if !options.kill_leader_of.is_empty() {
-        let pid = *options.kill_leader_of.get(leader).ok_or("--kill-leader-of needs one process id per endpoint")?;
+        let pid = *options
+            .kill_leader_of
+            .get(leader)
+            .ok_or("--kill-leader-of needs one process id per endpoint")?;
         let kill = async || kill(pid);
-        let (before, time_limit) = (Duration::from_secs_f64(options.warm_up_s), Duration::from_secs(30));
-        return json(serde_json::to_value(measure_failover(&client(0), &options.run, before, time_limit, kill).await?));
+        let (before, time_limit) = (
+            Duration::from_secs_f64(options.warm_up_s),
+            Duration::from_secs(30),
+        );
+        return json(serde_json::to_value(
+            measure_failover(&client(0), &options.run, before, time_limit, kill).await?,
+        ));
     }
     let load = Load {
         run: options.run.clone(),
         warm_up: Duration::from_secs_f64(options.warm_up_s),
         length: Duration::from_secs_f64(options.seconds),
     };
-    json(serde_json::to_value(run_cycles((0..options.clients).map(client).collect(), &load).await))
+    json(serde_json::to_value(
+        run_cycles((0..options.clients).map(client).collect(), &load).await,
+    ))
 }
 
 fn kill(pid: u32) -> Result<(), String> {
-    let status = Command::new("kill").args(["-9", &pid.to_string()]).status().map_err(|e| e.to_string())?;
-    if status.success() { Ok(()) } else { Err(format!("process {pid} could not be killed")) }
+    let status = Command::new("kill")
+        .args(["-9", &pid.to_string()])
+        .status()
+        .map_err(|e| e.to_string())?;
+    if status.success() {
+        Ok(())
+    } else {
+        Err(format!("process {pid} could not be killed"))
+    }
 }

@@ -1,4 +1,5 @@
-//! The messages of etcd's v3 API that a lock needs. They are transcribed from `rpc.proto` and `kv.proto`, so that the build does not need `protoc`.
+//! The messages of etcd's v3 API that a lock needs. They are transcribed from `rpc.proto` and
+//! `kv.proto`, so that the build does not need `protoc`.
 
 /// `etcdserverpb.LeaseGrantRequest`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -57,7 +58,8 @@ pub struct DeleteRangeResponse {
     pub deleted: i64,
 }
 
-/// The part of `etcdserverpb.Compare` that tests whether a key is absent (its create revision is 0).
+/// The part of `etcdserverpb.Compare` that tests whether a key is absent (its create revision is
+/// 0).
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Compare {
     /// `EQUAL` is 0.

@@ -1,8 +1,9 @@
 //! Takes a lock as etcd's own clients do: creates a key with a lease if the key does not exist.
 
 use crate::messages::{
-    Compare, CompareWith, DeleteRangeRequest, DeleteRangeResponse, IgnoredResponse, LeaseGrantRequest, LeaseGrantResponse,
-    LeaseRevokeRequest, Operation, PutRequest, RequestOp, StatusRequest, StatusResponse, TxnRequest, TxnResponse,
+    Compare, CompareWith, DeleteRangeRequest, DeleteRangeResponse, IgnoredResponse,
+    LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, Operation, PutRequest, RequestOp,
+    StatusRequest, StatusResponse, TxnRequest, TxnResponse,
 };
 use picket_loadtest::bench::LeaseService;
 use std::sync::Arc;
@@ -43,11 +44,24 @@ impl Members {
     /// Returns an error if an endpoint is not a valid `host:port`.
     pub fn new(endpoints: &[String], call_timeout: Duration) -> Result<Self, String> {
         let channel = |at: &String| {
-            let endpoint = Endpoint::from_shared(format!("http://{at}")).map_err(|e| format!("{at}: {e}"))?;
-            Ok::<_, String>(endpoint.tcp_nodelay(true).connect_timeout(Duration::from_secs(1)).connect_lazy())
+            let endpoint =
+                Endpoint::from_shared(format!("http://{at}")).map_err(|e| format!("{at}: {e}"))?;
+            Ok::<_, String>(
+                endpoint
+                    .tcp_nodelay(true)
+                    .connect_timeout(Duration::from_secs(1))
+                    .connect_lazy(),
+            )
         };
-        let channels = endpoints.iter().map(channel).collect::<Result<Vec<_>, _>>()?;
-        Ok(Self { channels: channels.into(), preferred: Arc::default(), call_timeout })
+        let channels = endpoints
+            .iter()
+            .map(channel)
+            .collect::<Result<Vec<_>, _>>()?;
+        Ok(Self {
+            channels: channels.into(),
+            preferred: Arc::default(),
+            call_timeout,
+        })
     }
 
     async fn call<Q, A>(&self, member: usize, path: &'static str, body: Q) -> Result<A, String>
@@ -59,7 +73,10 @@ impl Members {
         let call = async {
             client.ready().await.map_err(|e| format!("{path}: {e}"))?;
             let codec = tonic_prost::ProstCodec::<Q, A>::default();
-            client.unary(Request::new(body), PathAndQuery::from_static(path), codec).await.map_err(|e| format!("{path}: {e}"))
+            client
+                .unary(Request::new(body), PathAndQuery::from_static(path), codec)
+                .await
+                .map_err(|e| format!("{path}: {e}"))
         };
         match tokio::time::timeout(self.call_timeout, call).await {
             Ok(answer) => answer.map(tonic::Response::into_inner),
@@ -78,7 +95,9 @@ impl Members {
         if answer.is_err() {
             let next = (member + 1) % self.channels.len();
             // Clients that fail at the same time advance the index only once.
-            _ = self.preferred.compare_exchange(member, next, Ordering::Relaxed, Ordering::Relaxed);
+            _ = self
+                .preferred
+                .compare_exchange(member, next, Ordering::Relaxed, Ordering::Relaxed);
         }
         answer
     }
@@ -90,8 +109,21 @@ impl Members {
     pub async fn find_leader(&self) -> Result<usize, String> {
         let mut last = String::new();
         for member in 0..self.channels.len() {
-            match self.call::<_, StatusResponse>(member, "/etcdserverpb.Maintenance/Status", StatusRequest {}).await {
-                Ok(status) if status.leader != 0 && status.header.as_ref().is_some_and(|h| h.member_id == status.leader) => {
+            match self
+                .call::<_, StatusResponse>(
+                    member,
+                    "/etcdserverpb.Maintenance/Status",
+                    StatusRequest {},
+                )
+                .await
+            {
+                Ok(status)
+                    if status.leader != 0
+                        && status
+                            .header
+                            .as_ref()
+                            .is_some_and(|h| h.member_id == status.leader) =>
+                {
                     self.preferred.store(member, Ordering::Relaxed);
                     return Ok(member);
                 }
@@ -111,8 +143,12 @@ impl Members {
     }
 
     async fn grant(&self, ttl_s: i64) -> Result<i64, String> {
-        let granted: LeaseGrantResponse =
-            self.call_preferred("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest { ttl: ttl_s, id: 0 }).await?;
+        let granted: LeaseGrantResponse = self
+            .call_preferred(
+                "/etcdserverpb.Lease/LeaseGrant",
+                LeaseGrantRequest { ttl: ttl_s, id: 0 },
+            )
+            .await?;
         Ok(granted.id)
     }
 }
@@ -136,11 +172,32 @@ impl LeaseService for EtcdLock {
             }
         };
         let key = name.as_bytes().to_vec();
-        let is_new = Compare { result: 0, target: CREATE, key: key.clone(), with: Some(CompareWith::CreateRevision(0)) };
-        let put = PutRequest { key, value: b"bench".to_vec(), lease };
-        let txn = TxnRequest { compare: vec![is_new], success: vec![RequestOp { operation: Some(Operation::Put(put)) }] };
-        let done: TxnResponse = self.members.call_preferred("/etcdserverpb.KV/Txn", txn).await?;
-        if done.succeeded { Ok(own) } else { Err(format!("{name} is already held")) }
+        let is_new = Compare {
+            result: 0,
+            target: CREATE,
+            key: key.clone(),
+            with: Some(CompareWith::CreateRevision(0)),
+        };
+        let put = PutRequest {
+            key,
+            value: b"bench".to_vec(),
+            lease,
+        };
+        let txn = TxnRequest {
+            compare: vec![is_new],
+            success: vec![RequestOp {
+                operation: Some(Operation::Put(put)),
+            }],
+        };
+        let done: TxnResponse = self
+            .members
+            .call_preferred("/etcdserverpb.KV/Txn", txn)
+            .await?;
+        if done.succeeded {
+            Ok(own)
+        } else {
+            Err(format!("{name} is already held"))
+        }
     }
 
     async fn release(&self, name: &str, own: Option<i64>) -> Result<(), String> {
@@ -151,8 +208,19 @@ impl LeaseService for EtcdLock {
                 .await
                 .map(|_: IgnoredResponse| ());
         }
-        let gone: DeleteRangeResponse =
-            self.members.call_preferred("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest { key: name.as_bytes().to_vec() }).await?;
-        if gone.deleted == 1 { Ok(()) } else { Err(format!("{name} was not held any more")) }
+        let gone: DeleteRangeResponse = self
+            .members
+            .call_preferred(
+                "/etcdserverpb.KV/DeleteRange",
+                DeleteRangeRequest {
+                    key: name.as_bytes().to_vec(),
+                },
+            )
+            .await?;
+        if gone.deleted == 1 {
+            Ok(())
+        } else {
+            Err(format!("{name} was not held any more"))
+        }
     }
 }

@@ -1,4 +1,6 @@
-//! Enforces the policies in `deploy/kubernetes/admission.yaml`, so that simulated and real clusters have the same protection. A real server reads the namespace from a cache that can lag by up to 130 ms. This one reads the current state.
+//! Enforces the policies in `deploy/kubernetes/admission.yaml`, so that simulated and real clusters
+//! have the same protection. A real server reads the namespace from a cache that can lag by up to
+//! 130 ms. This one reads the current state.
 
 mod policy;
 
@@ -11,7 +13,8 @@ use std::sync::LazyLock;
 const SHIPPED: &str = include_str!("../../../../../deploy/kubernetes/admission.yaml");
 
 /// Panics if the embedded file is invalid, which every test would reveal.
-static POLICIES: LazyLock<Vec<Policy>> = LazyLock::new(|| policy::read(SHIPPED).expect("deploy/kubernetes/admission.yaml"));
+static POLICIES: LazyLock<Vec<Policy>> =
+    LazyLock::new(|| policy::read(SHIPPED).expect("deploy/kubernetes/admission.yaml"));
 
 /// The input of the admission policies for one write.
 pub(super) struct Review<'a> {
@@ -29,13 +32,22 @@ pub(super) struct Review<'a> {
 
 /// Returns an error if a policy denies the write.
 pub(super) fn admit(review: &Review<'_>) -> Result<(), Status> {
-    let mut matching = POLICIES.iter().filter(|policy| policy.applies_to(review)).peekable();
+    let mut matching = POLICIES
+        .iter()
+        .filter(|policy| policy.applies_to(review))
+        .peekable();
     if matching.peek().is_none() {
         return Ok(());
     }
     let variables = review.variables();
-    let denied = |(policy, why): (&str, String)| Status::denied_by_policy(review.place.resource, review.name, policy, &why);
-    matching.try_for_each(|policy| policy.admit(&variables).map_err(|why| denied((policy.name.as_str(), why))))
+    let denied = |(policy, why): (&str, String)| {
+        Status::denied_by_policy(review.place.resource, review.name, policy, &why)
+    };
+    matching.try_for_each(|policy| {
+        policy
+            .admit(&variables)
+            .map_err(|why| denied((policy.name.as_str(), why)))
+    })
 }
 
 impl Review<'_> {
@@ -50,7 +62,12 @@ impl Review<'_> {
             request["subResource"] = json!(sub.as_str());
         }
         let of = |object: Option<&Value>| object.cloned().unwrap_or(Value::Null);
-        vec![("request", request), ("object", of(self.new)), ("oldObject", of(self.old)), ("namespaceObject", of(self.namespace))]
+        vec![
+            ("request", request),
+            ("object", of(self.new)),
+            ("oldObject", of(self.old)),
+            ("namespaceObject", of(self.namespace)),
+        ]
     }
 }
 
@@ -65,9 +82,23 @@ mod tests {
     }
 
     /// Evaluates the admission policies without RBAC.
-    fn evaluate(operation: &'static str, path: &str, namespace: &Value, old: Option<&Value>, new: Option<&Value>) -> Result<(), String> {
+    fn evaluate(
+        operation: &'static str,
+        path: &str,
+        namespace: &Value,
+        old: Option<&Value>,
+        new: Option<&Value>,
+    ) -> Result<(), String> {
         let place = ResourcePath::of(path).unwrap();
-        let review = Review { user: ACTUATOR, operation, place: &place, name: "x", namespace: Some(namespace), old, new };
+        let review = Review {
+            user: ACTUATOR,
+            operation,
+            place: &place,
+            name: "x",
+            namespace: Some(namespace),
+            old,
+            new,
+        };
         admit(&review).map_err(|status| status.message)
     }
 
@@ -79,29 +110,92 @@ mod tests {
             let message = result.unwrap_err();
             assert!(message.contains(why), "{message}");
         };
-        assert_eq!(evaluate("UPDATE", cart, &fence, Some(&with_token("8")), Some(&nine)), Ok(()));
-        refused(evaluate("DELETE", cart, &fence, Some(&nine), None), "deletes nothing");
-        refused(evaluate("UPDATE", &format!("{cart}/scale"), &fence, Some(&nine), Some(&nine)), "no subresource");
-        refused(evaluate("UPDATE", cart, &fence, None, Some(&with_token("4"))), "4 is lower than 5, the fence of its namespace");
-        refused(evaluate("UPDATE", cart, &fence, Some(&with_token("10")), Some(&nine)), "9 is lower than 10");
+        assert_eq!(
+            evaluate("UPDATE", cart, &fence, Some(&with_token("8")), Some(&nine)),
+            Ok(())
+        );
+        refused(
+            evaluate("DELETE", cart, &fence, Some(&nine), None),
+            "deletes nothing",
+        );
+        refused(
+            evaluate(
+                "UPDATE",
+                &format!("{cart}/scale"),
+                &fence,
+                Some(&nine),
+                Some(&nine),
+            ),
+            "no subresource",
+        );
+        refused(
+            evaluate("UPDATE", cart, &fence, None, Some(&with_token("4"))),
+            "4 is lower than 5, the fence of its namespace",
+        );
+        refused(
+            evaluate("UPDATE", cart, &fence, Some(&with_token("10")), Some(&nine)),
+            "9 is lower than 10",
+        );
         for nothing in ["", "nine", "-1", "9.0", "99999999999999999999"] {
-            refused(evaluate("UPDATE", cart, &fence, Some(&nine), Some(&with_token(nothing))), "no annotation");
+            refused(
+                evaluate(
+                    "UPDATE",
+                    cart,
+                    &fence,
+                    Some(&nine),
+                    Some(&with_token(nothing)),
+                ),
+                "no annotation",
+            );
         }
-        refused(evaluate("UPDATE", cart, &fence, Some(&nine), Some(&json!({"metadata": {}}))), "no annotation");
+        refused(
+            evaluate(
+                "UPDATE",
+                cart,
+                &fence,
+                Some(&nine),
+                Some(&json!({"metadata": {}})),
+            ),
+            "no annotation",
+        );
     }
 
     #[test]
     fn checks_eviction_against_namespace_fence() {
         let evict = "/api/v1/namespaces/shop/pods/cart-1/eviction";
-        assert_eq!(evaluate("CREATE", evict, &with_token("5"), None, Some(&with_token("5"))), Ok(()));
-        assert!(evaluate("CREATE", evict, &with_token("5"), None, Some(&with_token("4"))).is_err());
+        assert_eq!(
+            evaluate(
+                "CREATE",
+                evict,
+                &with_token("5"),
+                None,
+                Some(&with_token("5"))
+            ),
+            Ok(())
+        );
+        assert!(
+            evaluate(
+                "CREATE",
+                evict,
+                &with_token("5"),
+                None,
+                Some(&with_token("4"))
+            )
+            .is_err()
+        );
     }
 
     #[test]
     fn unfenced_object_accepts_first_token() {
         let bare = json!({"metadata": {"name": "shop"}});
         assert_eq!(
-            evaluate("UPDATE", "/apis/apps/v1/namespaces/shop/deployments/cart", &bare, Some(&bare), Some(&with_token("0"))),
+            evaluate(
+                "UPDATE",
+                "/apis/apps/v1/namespaces/shop/deployments/cart",
+                &bare,
+                Some(&bare),
+                Some(&with_token("0"))
+            ),
             Ok(())
         );
     }

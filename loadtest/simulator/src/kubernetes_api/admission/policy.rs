@@ -1,4 +1,5 @@
-//! Parses and evaluates ValidatingAdmissionPolicies. Supports only the features that Picket's policies use.
+//! Parses and evaluates ValidatingAdmissionPolicies. Supports only the features that Picket's
+//! policies use.
 
 use super::Review;
 use cel::objects::{Key, Map};
@@ -37,14 +38,23 @@ struct Validation {
 /// Returns an error that names the invalid expression or field.
 pub(super) fn read(yaml: &str) -> Result<Vec<Policy>, String> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(yaml).map_err(|e| e.to_string())?;
-    let of_kind = |kind: &'static str| documents.iter().filter(move |document| document["kind"] == kind);
+    let of_kind = |kind: &'static str| {
+        documents
+            .iter()
+            .filter(move |document| document["kind"] == kind)
+    };
     let bound = |name: &Value| {
         of_kind("ValidatingAdmissionPolicyBinding").any(|binding| {
-            let denies = binding["spec"]["validationActions"].as_array().is_some_and(|actions| actions.contains(&"Deny".into()));
+            let denies = binding["spec"]["validationActions"]
+                .as_array()
+                .is_some_and(|actions| actions.contains(&"Deny".into()));
             denies && binding["spec"]["policyName"] == *name
         })
     };
-    of_kind("ValidatingAdmissionPolicy").filter(|policy| bound(&policy["metadata"]["name"])).map(Policy::read).collect()
+    of_kind("ValidatingAdmissionPolicy")
+        .filter(|policy| bound(&policy["metadata"]["name"]))
+        .map(Policy::read)
+        .collect()
 }
 
 fn program(source: &Value) -> Result<Program, String> {
@@ -60,35 +70,59 @@ impl Policy {
     fn read(policy: &Value) -> Result<Self, String> {
         let spec = &policy["spec"];
         if spec["failurePolicy"] != "Fail" {
-            return Err("failurePolicy must be Fail, so that evaluation errors deny the request".into());
+            return Err(
+                "failurePolicy must be Fail, so that evaluation errors deny the request".into(),
+            );
         }
         let validation = |v: &Value| {
             let message_expression = v.get("messageExpression").map(program).transpose()?;
             let message = v["message"].as_str().unwrap_or_default().to_owned();
-            Ok(Validation { expression: program(&v["expression"])?, message, message_expression })
+            Ok(Validation {
+                expression: program(&v["expression"])?,
+                message,
+                message_expression,
+            })
         };
         Ok(Self {
-            name: policy["metadata"]["name"].as_str().unwrap_or_default().to_owned(),
-            rules: serde_json::from_value(spec["matchConstraints"]["resourceRules"].clone()).map_err(|e| e.to_string())?,
-            conditions: list(spec, "matchConditions").map(|c| program(&c["expression"])).collect::<Result<_, _>>()?,
+            name: policy["metadata"]["name"]
+                .as_str()
+                .unwrap_or_default()
+                .to_owned(),
+            rules: serde_json::from_value(spec["matchConstraints"]["resourceRules"].clone())
+                .map_err(|e| e.to_string())?,
+            conditions: list(spec, "matchConditions")
+                .map(|c| program(&c["expression"]))
+                .collect::<Result<_, _>>()?,
             variables: list(spec, "variables")
-                .map(|v| Ok((v["name"].as_str().unwrap_or_default().to_owned(), program(&v["expression"])?)))
+                .map(|v| {
+                    Ok((
+                        v["name"].as_str().unwrap_or_default().to_owned(),
+                        program(&v["expression"])?,
+                    ))
+                })
                 .collect::<Result<_, String>>()?,
-            validations: list(spec, "validations").map(validation).collect::<Result<_, String>>()?,
+            validations: list(spec, "validations")
+                .map(validation)
+                .collect::<Result<_, String>>()?,
         })
     }
 
     /// Whether a rule matches the operation and the resource.
     pub(super) fn applies_to(&self, review: &Review<'_>) -> bool {
         let resource = review.place.resource;
-        let contains = |listed: &[String], is: &str| listed.iter().any(|one| one == "*" || one == is);
+        let contains =
+            |listed: &[String], is: &str| listed.iter().any(|one| one == "*" || one == is);
         let named = |listed: &[String]| {
             let is = review.place.rule_name();
             // `*` is every resource without its subresources, `*/*` is every one with them.
-            listed.iter().any(|one| one == "*/*" || *one == is || (one == "*" && review.place.subresource.is_none()))
+            listed.iter().any(|one| {
+                one == "*/*" || *one == is || (one == "*" && review.place.subresource.is_none())
+            })
         };
         self.rules.iter().any(|rule| {
-            contains(&rule.api_groups, resource.group) && contains(&rule.operations, review.operation) && named(&rule.resources)
+            contains(&rule.api_groups, resource.group)
+                && contains(&rule.operations, review.operation)
+                && named(&rule.resources)
         })
     }
 
@@ -97,7 +131,9 @@ impl Policy {
     pub(super) fn admit(&self, given: &[(&'static str, Value)]) -> Result<(), String> {
         let mut context = Context::default();
         for (name, value) in given {
-            context.add_variable(*name, value.clone()).map_err(|e| format!("{name}: {e}"))?;
+            context
+                .add_variable(*name, value.clone())
+                .map_err(|e| format!("{name}: {e}"))?;
         }
         for condition in &self.conditions {
             match condition.execute(&context) {
@@ -108,10 +144,16 @@ impl Policy {
         }
         let mut computed: HashMap<Key, Cel> = HashMap::new();
         for (name, variable) in &self.variables {
-            // A variable that fails stays undefined, so expressions that use it fail too. Each variable may use earlier ones.
+            // A variable that fails stays undefined, so expressions that use it fail too. Each
+            // variable may use earlier ones.
             if let Ok(value) = variable.execute(&context) {
                 computed.insert(Key::String(Arc::new(name.clone())), value);
-                context.add_variable_from_value("variables", Cel::Map(Map { map: Arc::new(computed.clone()) }));
+                context.add_variable_from_value(
+                    "variables",
+                    Cel::Map(Map {
+                        map: Arc::new(computed.clone()),
+                    }),
+                );
             }
         }
         for validation in &self.validations {
@@ -127,7 +169,11 @@ impl Policy {
 
 impl Validation {
     fn message(&self, context: &Context<'_, '_>) -> String {
-        match self.message_expression.as_ref().map(|program| program.execute(context)) {
+        match self
+            .message_expression
+            .as_ref()
+            .map(|program| program.execute(context))
+        {
             Some(Ok(Cel::String(message))) => (*message).clone(),
             _ => self.message.clone(),
         }
@@ -140,10 +186,18 @@ mod tests {
 
     #[test]
     fn parses_shipped_policies() {
-        let names: Vec<_> = read(super::super::SHIPPED).unwrap().into_iter().map(|policy| policy.name).collect();
+        let names: Vec<_> = read(super::super::SHIPPED)
+            .unwrap()
+            .into_iter()
+            .map(|policy| policy.name)
+            .collect();
         assert_eq!(names, ["picket-fence", "picket-fence-of-others"]);
-        // This CEL interpreter lacks the types for the mutation, so only the match conditions are compiled.
-        let keep: Vec<Value> = serde_saphyr::from_multiple(include_str!("../../../../../deploy/kubernetes/keep-token.yaml")).unwrap();
+        // This CEL interpreter lacks the types for the mutation, so only the match conditions are
+        // compiled.
+        let keep: Vec<Value> = serde_saphyr::from_multiple(include_str!(
+            "../../../../../deploy/kubernetes/keep-token.yaml"
+        ))
+        .unwrap();
         for condition in keep[0]["spec"]["matchConditions"].as_array().unwrap() {
             program(&condition["expression"]).unwrap();
         }
@@ -160,8 +214,16 @@ mod tests {
         };
         let given = [("object", serde_json::json!({"a": "x"}))];
         assert!(policy("object.a == 'x'").unwrap()[0].admit(&given).is_ok());
-        assert_eq!(policy("object.a == 'y'").unwrap()[0].admit(&given), Err("nope".to_owned()));
-        assert!(policy("int(object.a) > 1").unwrap()[0].admit(&given).unwrap_err().contains("failed"));
+        assert_eq!(
+            policy("object.a == 'y'").unwrap()[0].admit(&given),
+            Err("nope".to_owned())
+        );
+        assert!(
+            policy("int(object.a) > 1").unwrap()[0]
+                .admit(&given)
+                .unwrap_err()
+                .contains("failed")
+        );
         assert!(policy("object.").is_err());
     }
 }

@@ -1,4 +1,5 @@
-//! An audit log that is lost when the process exits. Use it only for tests and runs on virtual time.
+//! An audit log that is lost when the process exits. Use it only for tests and runs on virtual
+//! time.
 
 use picket_core::audit::{AuditEntry, AuditRecord, genesis};
 use picket_core::ports::{AuditLog, PortError, PortResult};
@@ -13,7 +14,9 @@ pub struct InMemoryAuditLog {
 impl AuditLog for InMemoryAuditLog {
     async fn append(&self, entry: AuditEntry) -> PortResult<AuditRecord> {
         let mut records = self.records.lock().map_err(|_| poisoned())?;
-        let prev = records.last().map_or_else(genesis, |last| last.hash.clone());
+        let prev = records
+            .last()
+            .map_or_else(genesis, |last| last.hash.clone());
         let record = AuditRecord::link(records.len() as u64 + 1, prev, entry);
         records.push(record.clone());
         Ok(record)
@@ -27,7 +30,10 @@ impl AuditLog for InMemoryAuditLog {
 }
 
 fn poisoned() -> PortError {
-    PortError::Damaged { what: "the in-memory audit log".to_owned(), why: "a writer panicked".to_owned() }
+    PortError::Damaged {
+        what: "the in-memory audit log".to_owned(),
+        why: "a writer panicked".to_owned(),
+    }
 }
 
 #[cfg(test)]

@@ -44,13 +44,22 @@ impl InMemoryBus {
     /// Creates an empty bus with room for `batches_max` batches.
     #[must_use]
     pub fn new(batches_max: usize) -> Self {
-        Self { state: Arc::default(), published: Arc::default(), batches_max, retained_max: usize::MAX }
+        Self {
+            state: Arc::default(),
+            published: Arc::default(),
+            batches_max,
+            retained_max: usize::MAX,
+        }
     }
 
-    /// Drops the oldest batches beyond `retained_max` once all matching consumers have acknowledged them. A new consumer starts with the remaining batches, as on a stream with an age limit.
+    /// Drops the oldest batches beyond `retained_max` once all matching consumers have acknowledged
+    /// them. A new consumer starts with the remaining batches, as on a stream with an age limit.
     #[must_use]
     pub fn with_retention(self, retained_max: usize) -> Self {
-        Self { retained_max, ..self }
+        Self {
+            retained_max,
+            ..self
+        }
     }
 
     /// Publishes a batch like [`Bus::publish`], without copying it.
@@ -67,11 +76,16 @@ impl InMemoryBus {
             return Ok(());
         }
         if state.batches.len() >= self.batches_max {
-            return Err(PortError::Full { what: "the in-memory bus".to_owned(), retry_after_ms: 1_000 });
+            return Err(PortError::Full {
+                what: "the in-memory bus".to_owned(),
+                retry_after_ms: 1_000,
+            });
         }
         state.last_sequence += 1;
         let sequence = state.last_sequence;
-        state.batches.push_back((sequence, batch.subject(), Arc::new(batch.into_owned())));
+        state
+            .batches
+            .push_back((sequence, batch.subject(), Arc::new(batch.into_owned())));
         state.dedupe.insert(dedupe.0.clone(), sequence);
         state.dedupe_order.push_back(dedupe.0.clone());
         if state.dedupe_order.len() > DEDUPE_KEYS_MAX
@@ -85,20 +99,44 @@ impl InMemoryBus {
     }
 
     fn state(&self) -> PortResult<MutexGuard<'_, State>> {
-        self.state.lock().map_err(|_| PortError::Damaged { what: "the in-memory bus".to_owned(), why: "a writer panicked".to_owned() })
+        self.state.lock().map_err(|_| PortError::Damaged {
+            what: "the in-memory bus".to_owned(),
+            why: "a writer panicked".to_owned(),
+        })
     }
 
     fn take(&self, from: &Subscription, max: usize) -> PortResult<Vec<Delivery>> {
         let mut state = self.state()?;
-        let filter = state.filters.entry(from.durable.clone()).or_insert_with(|| from.filter.clone());
+        let filter = state
+            .filters
+            .entry(from.durable.clone())
+            .or_insert_with(|| from.filter.clone());
         if *filter != from.filter {
-            let why = format!("the durable consumer exists with the filter `{filter}`, not `{}`: choose another durable name", from.filter);
-            return Err(PortError::refused(format!("consumer {}", from.durable), why));
+            let why = format!(
+                "the durable consumer exists with the filter `{filter}`, not `{}`: choose another \
+                 durable name",
+                from.filter
+            );
+            return Err(PortError::refused(
+                format!("consumer {}", from.durable),
+                why,
+            ));
         }
         let after = state.acknowledged.get(&from.durable).copied().unwrap_or(0);
-        let first = state.batches.partition_point(|(sequence, ..)| *sequence <= after);
-        let wanted = state.batches.range(first..).filter(|(_, subject, _)| subject_matches(&from.filter, subject));
-        Ok(wanted.take(max).map(|(sequence, _, batch)| Delivery { batch: Ok(batch.clone()), sequence: *sequence }).collect())
+        let first = state
+            .batches
+            .partition_point(|(sequence, ..)| *sequence <= after);
+        let wanted = state
+            .batches
+            .range(first..)
+            .filter(|(_, subject, _)| subject_matches(&from.filter, subject));
+        Ok(wanted
+            .take(max)
+            .map(|(sequence, _, batch)| Delivery {
+                batch: Ok(batch.clone()),
+                sequence: *sequence,
+            })
+            .collect())
     }
 }
 
@@ -106,9 +144,17 @@ impl State {
     fn drop_acknowledged(&mut self, retained_max: usize) {
         while self.batches.len() > retained_max
             && self.batches.front().is_some_and(|(sequence, subject, _)| {
-                let mut consumers = self.filters.iter().filter(|(_, filter)| subject_matches(filter, subject)).peekable();
+                let mut consumers = self
+                    .filters
+                    .iter()
+                    .filter(|(_, filter)| subject_matches(filter, subject))
+                    .peekable();
                 consumers.peek().is_some()
-                    && consumers.all(|(durable, _)| self.acknowledged.get(durable).is_some_and(|done| done >= sequence))
+                    && consumers.all(|(durable, _)| {
+                        self.acknowledged
+                            .get(durable)
+                            .is_some_and(|done| done >= sequence)
+                    })
             })
         {
             self.batches.pop_front();
@@ -121,7 +167,12 @@ impl Bus for InMemoryBus {
         self.add(Cow::Borrowed(batch), dedupe)
     }
 
-    async fn pull(&self, from: &Subscription, max: usize, wait_ms: u64) -> PortResult<Vec<Delivery>> {
+    async fn pull(
+        &self,
+        from: &Subscription,
+        max: usize,
+        wait_ms: u64,
+    ) -> PortResult<Vec<Delivery>> {
         if wait_ms == 0 {
             return self.take(from, max);
         }
@@ -132,7 +183,8 @@ impl Bus for InMemoryBus {
             // Registers before the check, so that a publish in between is not missed.
             notified.as_mut().enable();
             let deliveries = self.take(from, max)?;
-            if !deliveries.is_empty() || tokio::time::timeout_at(deadline, notified).await.is_err() {
+            if !deliveries.is_empty() || tokio::time::timeout_at(deadline, notified).await.is_err()
+            {
                 return Ok(deliveries);
             }
         }
@@ -151,14 +203,25 @@ impl Bus for InMemoryBus {
         let mut state = self.state()?;
         state.last_revision += 1;
         let revision = state.last_revision;
-        state.topics.insert(topic.to_owned(), TopicValue { topic: topic.to_owned(), value, revision });
+        state.topics.insert(
+            topic.to_owned(),
+            TopicValue {
+                topic: topic.to_owned(),
+                value,
+                revision,
+            },
+        );
         Ok(())
     }
 
     async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
         let state = self.state()?;
-        let mut values: Vec<_> =
-            state.topics.values().filter(|value| value.topic.starts_with(prefix) && value.revision > since).cloned().collect();
+        let mut values: Vec<_> = state
+            .topics
+            .values()
+            .filter(|value| value.topic.starts_with(prefix) && value.revision > since)
+            .cloned()
+            .collect();
         values.sort_by_key(|value| value.revision);
         Ok(values)
     }
@@ -200,20 +263,28 @@ mod tests {
         let bus = InMemoryBus::new(1);
         let batch = crate::conformance::batch("c", 1);
         bus.publish(&batch, &Digest::of(b"1")).await.unwrap();
-        assert!(matches!(bus.publish(&batch, &Digest::of(b"2")).await, Err(PortError::Full { .. })));
+        assert!(matches!(
+            bus.publish(&batch, &Digest::of(b"2")).await,
+            Err(PortError::Full { .. })
+        ));
     }
 
     #[tokio::test]
     async fn drops_only_fully_acknowledged_batches() {
         let bus = InMemoryBus::default().with_retention(2);
         let batch = crate::conformance::batch("c", 1);
-        let reader = |durable: &str| Subscription { durable: durable.into(), filter: "telemetry.>".into() };
+        let reader = |durable: &str| Subscription {
+            durable: durable.into(),
+            filter: "telemetry.>".into(),
+        };
         let (quick, slow) = (reader("quick"), reader("slow"));
         assert!(bus.pull(&slow, 1, 0).await.unwrap().is_empty());
         for n in 0..10u8 {
             bus.publish(&batch, &Digest::of(&[n])).await.unwrap();
         }
-        bus.acknowledge(&quick, bus.pull(&quick, 10, 0).await.unwrap()[9].sequence).await.unwrap();
+        bus.acknowledge(&quick, bus.pull(&quick, 10, 0).await.unwrap()[9].sequence)
+            .await
+            .unwrap();
         let waiting = bus.pull(&slow, 100, 0).await.unwrap();
         assert_eq!(waiting.len(), 10, "the slow consumer has read nothing yet");
         bus.acknowledge(&slow, waiting[9].sequence).await.unwrap();

@@ -30,7 +30,9 @@ pub struct InMemoryLockServer {
 
 impl fmt::Debug for InMemoryLockServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("InMemoryLockServer").field("server", &self.server).finish_non_exhaustive()
+        f.debug_struct("InMemoryLockServer")
+            .field("server", &self.server)
+            .finish_non_exhaustive()
     }
 }
 
@@ -38,13 +40,19 @@ impl InMemoryLockServer {
     /// Creates a server without locks that reads the time from `stopwatch`.
     #[must_use]
     pub fn new(stopwatch: Stopwatch) -> Self {
-        Self { server: Arc::default(), stopwatch }
+        Self {
+            server: Arc::default(),
+            stopwatch,
+        }
     }
 
     /// Creates an independent client, which tracks only its own locks.
     #[must_use]
     pub fn client(&self) -> InMemoryOuterLock {
-        InMemoryOuterLock { expiry: Arc::new(ExpiryTracker::new(Arc::clone(&self.stopwatch), 0.0)), server: self.clone() }
+        InMemoryOuterLock {
+            expiry: Arc::new(ExpiryTracker::new(Arc::clone(&self.stopwatch), 0.0)),
+            server: self.clone(),
+        }
     }
 
     /// Removes the lock regardless of its holder, as an administrator could.
@@ -61,22 +69,35 @@ impl InMemoryLockServer {
     #[must_use]
     pub fn holder(&self, scope: &Scope) -> Option<String> {
         let now_ms = (self.stopwatch)();
-        self.lock().held.get(scope).filter(|held| held.until_ms > now_ms).map(|held| held.holder.clone())
+        self.lock()
+            .held
+            .get(scope)
+            .filter(|held| held.until_ms > now_ms)
+            .map(|held| held.holder.clone())
     }
 
-    /// Ignores poisoning, because each change is a single map operation and leaves the map consistent.
+    /// Ignores poisoning, because each change is a single map operation and leaves the map
+    /// consistent.
     fn lock(&self) -> MutexGuard<'_, Server> {
         self.server.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Removes the scope's lock if it has expired, and returns the state and the current time. Fails if the server is stopped.
+    /// Removes the scope's lock if it has expired, and returns the state and the current time.
+    /// Fails if the server is stopped.
     fn begin_request(&self, scope: &Scope) -> PortResult<(MutexGuard<'_, Server>, u64)> {
         let now_ms = (self.stopwatch)();
         let mut server = self.lock();
         if server.stopped {
-            return Err(PortError::Unavailable { what: "the in-memory lock server".to_owned(), why: "it was stopped".to_owned() });
+            return Err(PortError::Unavailable {
+                what: "the in-memory lock server".to_owned(),
+                why: "it was stopped".to_owned(),
+            });
         }
-        if server.held.get(scope).is_some_and(|held| held.until_ms <= now_ms) {
+        if server
+            .held
+            .get(scope)
+            .is_some_and(|held| held.until_ms <= now_ms)
+        {
             server.held.remove(scope);
         }
         Ok((server, now_ms))
@@ -91,7 +112,12 @@ pub struct InMemoryOuterLock {
 }
 
 impl OuterLock for InMemoryOuterLock {
-    async fn acquire(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<Option<OuterGrant>> {
+    async fn acquire(
+        &self,
+        scope: &Scope,
+        holder: &str,
+        ttl_ms: u64,
+    ) -> PortResult<Option<OuterGrant>> {
         let sent_ms = self.expiry.begin_request(scope, holder, ttl_ms);
         let (mut server, now_ms) = self.server.begin_request(scope)?;
         let fence = match server.held.get(scope) {
@@ -106,7 +132,14 @@ impl OuterLock for InMemoryOuterLock {
                 server.fences
             }
         };
-        server.held.insert(scope.clone(), LockEntry { holder: holder.to_owned(), fence, until_ms: now_ms.saturating_add(ttl_ms) });
+        server.held.insert(
+            scope.clone(),
+            LockEntry {
+                holder: holder.to_owned(),
+                fence,
+                until_ms: now_ms.saturating_add(ttl_ms),
+            },
+        );
         drop(server);
         self.expiry.confirm(scope, holder, sent_ms, ttl_ms);
         Ok(Some(OuterGrant { fence: Some(fence) }))
@@ -115,7 +148,11 @@ impl OuterLock for InMemoryOuterLock {
     async fn renew(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<bool> {
         let sent_ms = self.expiry.begin_request(scope, holder, ttl_ms);
         let (mut server, now_ms) = self.server.begin_request(scope)?;
-        let Some(held) = server.held.get_mut(scope).filter(|held| held.holder == holder) else {
+        let Some(held) = server
+            .held
+            .get_mut(scope)
+            .filter(|held| held.holder == holder)
+        else {
             drop(server);
             self.expiry.end(scope, holder);
             return Ok(false);
@@ -129,7 +166,11 @@ impl OuterLock for InMemoryOuterLock {
     async fn release(&self, scope: &Scope, holder: &str) -> PortResult<()> {
         self.expiry.end(scope, holder);
         let (mut server, _) = self.server.begin_request(scope)?;
-        if server.held.get(scope).is_some_and(|held| held.holder == holder) {
+        if server
+            .held
+            .get(scope)
+            .is_some_and(|held| held.holder == holder)
+        {
             server.held.remove(scope);
         }
         Ok(())

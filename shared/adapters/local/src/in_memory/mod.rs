@@ -1,4 +1,5 @@
-//! In-memory adapters for tests and single-process runs. They pass the same conformance suites as the real adapters.
+//! In-memory adapters for tests and single-process runs. They pass the same conformance suites as
+//! the real adapters.
 
 mod audit;
 mod bus;

@@ -27,7 +27,9 @@ impl fmt::Debug for Access {
 
 /// A password, certificate or key file cannot be read.
 #[derive(Debug, thiserror::Error)]
-#[error("{path}: cannot be read ({error}); the file is configured in orchestration.distributed_locks")]
+#[error(
+    "{path}: cannot be read ({error}); the file is configured in orchestration.distributed_locks"
+)]
 pub struct AccessError {
     path: PathBuf,
     error: std::io::Error,
@@ -40,16 +42,28 @@ impl Access {
     /// Returns an error that names the unreadable file.
     pub fn read(named: &picket_core::config::ServerAccess) -> Result<Self, AccessError> {
         // Certificate bundles may contain comments in any encoding.
-        let read = |path: &str| picket_files::read_text(path).map(String::into_bytes).or_else(|_| std::fs::read(path));
+        let read = |path: &str| {
+            picket_files::read_text(path)
+                .map(String::into_bytes)
+                .or_else(|_| std::fs::read(path))
+        };
         let optional = |path: &str| match path {
             "" => Ok(None),
-            path => read(path).map(Some).map_err(|error| AccessError { path: path.into(), error }),
+            path => read(path).map(Some).map_err(|error| AccessError {
+                path: path.into(),
+                error,
+            }),
         };
-        let password = optional(&named.password_file)?.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
+        let password = optional(&named.password_file)?
+            .map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
         let account = password.map(|password| (named.username.clone(), password));
         let certificate = optional(&named.client_cert_file)?;
         let key = optional(&named.client_key_file)?;
-        Ok(Self { account, ca_pem: optional(&named.ca_file)?, identity_pem: certificate.zip(key) })
+        Ok(Self {
+            account,
+            ca_pem: optional(&named.ca_file)?,
+            identity_pem: certificate.zip(key),
+        })
     }
 }
 
@@ -66,12 +80,32 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             path.to_string_lossy().into_owned()
         };
-        let named = ServerAccess { username: "picket".into(), password_file: file("password", "hush\n"), ..ServerAccess::default() };
+        let named = ServerAccess {
+            username: "picket".into(),
+            password_file: file("password", "hush\n"),
+            ..ServerAccess::default()
+        };
         let access = Access::read(&named).unwrap();
-        assert_eq!(access.account, Some(("picket".to_owned(), "hush".to_owned())));
+        assert_eq!(
+            access.account,
+            Some(("picket".to_owned(), "hush".to_owned()))
+        );
         assert!(!format!("{access:?}").contains("hush"));
-        let missing = ServerAccess { ca_file: "/nonexistent/ca.pem".into(), ..named };
-        assert!(Access::read(&missing).unwrap_err().to_string().contains("/nonexistent/ca.pem"));
-        assert!(Access::read(&ServerAccess::default()).unwrap().account.is_none());
+        let missing = ServerAccess {
+            ca_file: "/nonexistent/ca.pem".into(),
+            ..named
+        };
+        assert!(
+            Access::read(&missing)
+                .unwrap_err()
+                .to_string()
+                .contains("/nonexistent/ca.pem")
+        );
+        assert!(
+            Access::read(&ServerAccess::default())
+                .unwrap()
+                .account
+                .is_none()
+        );
     }
 }

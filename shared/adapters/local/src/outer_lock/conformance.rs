@@ -45,11 +45,17 @@ fn scope(name: &str) -> Scope {
 }
 
 async fn take<L: OuterLock>(lock: &L, scope: &Scope, holder: &str, ttl_ms: u64) -> OuterGrant {
-    lock.acquire(scope, holder, ttl_ms).await.expect("acquire").unwrap_or_else(|| panic!("{scope} is free: {holder} MUST get it"))
+    lock.acquire(scope, holder, ttl_ms)
+        .await
+        .expect("acquire")
+        .unwrap_or_else(|| panic!("{scope} is free: {holder} MUST get it"))
 }
 
 async fn is_refused<L: OuterLock>(lock: &L, scope: &Scope, holder: &str) -> bool {
-    lock.acquire(scope, holder, LONG_MS).await.expect("acquire").is_none()
+    lock.acquire(scope, holder, LONG_MS)
+        .await
+        .expect("acquire")
+        .is_none()
 }
 
 /// Retries until it acquires the lock.
@@ -59,33 +65,75 @@ async fn wait_for<L: OuterLock>(lock: &L, scope: &Scope, holder: &str, ttl_ms: u
         if let Some(grant) = lock.acquire(scope, holder, ttl_ms).await.expect("acquire") {
             return grant;
         }
-        assert!(Instant::now() < deadline, "{scope} MUST become free within {WAIT_TIMEOUT:?}");
+        assert!(
+            Instant::now() < deadline,
+            "{scope} MUST become free within {WAIT_TIMEOUT:?}"
+        );
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 async fn is_exclusive<B: LockFixture>(fixture: &B) {
     let (one, two, scope) = (fixture.client(), fixture.client(), scope("exclusive"));
-    assert_eq!(one.remaining_ms(&scope, "a"), 0, "nothing is held before it is taken");
+    assert_eq!(
+        one.remaining_ms(&scope, "a"),
+        0,
+        "nothing is held before it is taken"
+    );
     take(&one, &scope, "a", LONG_MS).await;
     let remaining_ms = one.remaining_ms(&scope, "a");
-    assert!((1..=LONG_MS).contains(&remaining_ms), "{remaining_ms} ms of {LONG_MS}");
-    assert!(is_refused(&two, &scope, "b").await, "a second holder MUST be refused");
-    assert!(is_refused(&one, &scope, "b").await, "a second holder MUST be refused by the first one's client as well");
-    assert_eq!(two.remaining_ms(&scope, "b"), 0, "a refused lock is not held");
-    assert!(!two.renew(&scope, "b", LONG_MS).await.expect("renew"), "renewing MUST NOT acquire the lock");
-    assert!(one.renew(&scope, "a", LONG_MS).await.expect("renew"), "a refused request MUST NOT affect the holder");
+    assert!(
+        (1..=LONG_MS).contains(&remaining_ms),
+        "{remaining_ms} ms of {LONG_MS}"
+    );
+    assert!(
+        is_refused(&two, &scope, "b").await,
+        "a second holder MUST be refused"
+    );
+    assert!(
+        is_refused(&one, &scope, "b").await,
+        "a second holder MUST be refused by the first one's client as well"
+    );
+    assert_eq!(
+        two.remaining_ms(&scope, "b"),
+        0,
+        "a refused lock is not held"
+    );
+    assert!(
+        !two.renew(&scope, "b", LONG_MS).await.expect("renew"),
+        "renewing MUST NOT acquire the lock"
+    );
+    assert!(
+        one.renew(&scope, "a", LONG_MS).await.expect("renew"),
+        "a refused request MUST NOT affect the holder"
+    );
     one.release(&scope, "a").await.expect("release");
-    assert!(!two.renew(&scope, "b", LONG_MS).await.expect("renew"), "renewing MUST NOT acquire a free lock either");
+    assert!(
+        !two.renew(&scope, "b", LONG_MS).await.expect("renew"),
+        "renewing MUST NOT acquire a free lock either"
+    );
     take(&two, &scope, "b", LONG_MS).await;
     two.release(&scope, "b").await.expect("release");
 }
 
 async fn gives_the_same_request_the_same_grant<B: LockFixture>(fixture: &B) {
-    let (one, again, other, scope) = (fixture.client(), fixture.client(), fixture.client(), scope("same"));
+    let (one, again, other, scope) = (
+        fixture.client(),
+        fixture.client(),
+        fixture.client(),
+        scope("same"),
+    );
     let first = take(&one, &scope, "a", LONG_MS).await;
-    assert_eq!(take(&one, &scope, "a", LONG_MS).await, first, "the same request MUST get the same grant");
-    assert_eq!(take(&again, &scope, "a", LONG_MS).await, first, "also on another connection: the first answer may have been lost");
+    assert_eq!(
+        take(&one, &scope, "a", LONG_MS).await,
+        first,
+        "the same request MUST get the same grant"
+    );
+    assert_eq!(
+        take(&again, &scope, "a", LONG_MS).await,
+        first,
+        "also on another connection: the first answer may have been lost"
+    );
     assert!(is_refused(&other, &scope, "b").await);
     again.release(&scope, "a").await.expect("release");
     take(&other, &scope, "b", LONG_MS).await;
@@ -95,20 +143,39 @@ async fn gives_the_same_request_the_same_grant<B: LockFixture>(fixture: &B) {
 async fn is_released_by_its_holder_only<B: LockFixture>(fixture: &B) {
     let (one, two, scope) = (fixture.client(), fixture.client(), scope("release"));
     let first = take(&one, &scope, "a", LONG_MS).await;
-    two.release(&scope, "b").await.expect("releasing what is not held is no error");
-    one.release(&scope, "b").await.expect("releasing what is not held is no error");
-    assert!(is_refused(&two, &scope, "b").await, "only its holder MUST be able to release it");
+    two.release(&scope, "b")
+        .await
+        .expect("releasing what is not held is no error");
+    one.release(&scope, "b")
+        .await
+        .expect("releasing what is not held is no error");
+    assert!(
+        is_refused(&two, &scope, "b").await,
+        "only its holder MUST be able to release it"
+    );
     assert!(one.renew(&scope, "a", LONG_MS).await.expect("renew"));
     one.release(&scope, "a").await.expect("release");
-    assert_eq!(one.remaining_ms(&scope, "a"), 0, "a released lock is not held");
-    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "a released lock MUST NOT be renewed");
+    assert_eq!(
+        one.remaining_ms(&scope, "a"),
+        0,
+        "a released lock is not held"
+    );
+    assert!(
+        !one.renew(&scope, "a", LONG_MS).await.expect("renew"),
+        "a released lock MUST NOT be renewed"
+    );
     let second = take(&two, &scope, "b", LONG_MS).await;
     assert!(
         second.fence >= first.fence && (second.fence > first.fence || first.fence.is_none()),
         "{first:?}, {second:?}: a fence MUST rise"
     );
-    one.release(&scope, "a").await.expect("releasing twice is no error");
-    assert!(two.renew(&scope, "b", LONG_MS).await.expect("renew"), "an earlier holder MUST NOT release it");
+    one.release(&scope, "a")
+        .await
+        .expect("releasing twice is no error");
+    assert!(
+        two.renew(&scope, "b", LONG_MS).await.expect("renew"),
+        "an earlier holder MUST NOT release it"
+    );
     two.release(&scope, "b").await.expect("release");
 }
 
@@ -116,18 +183,26 @@ async fn expires_when_holder_dies<B: LockFixture>(fixture: &B) {
     let (one, two, scope) = (fixture.client(), fixture.client(), scope("dies"));
     let first = take(&one, &scope, "a", fixture.ttl_ms()).await;
     let second = wait_for(&two, &scope, "b", LONG_MS).await;
-    assert_eq!(one.remaining_ms(&scope, "a"), 0, "the first holder MUST stop relying on the lock before another gets it");
+    assert_eq!(
+        one.remaining_ms(&scope, "a"),
+        0,
+        "the first holder MUST stop relying on the lock before another gets it"
+    );
     assert!(
         second.fence >= first.fence && (second.fence > first.fence || first.fence.is_none()),
         "{first:?}, {second:?}: a fence MUST rise"
     );
-    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "an expired lock MUST NOT be renewed");
+    assert!(
+        !one.renew(&scope, "a", LONG_MS).await.expect("renew"),
+        "an expired lock MUST NOT be renewed"
+    );
     one.release(&scope, "a").await.expect("release");
     assert!(two.renew(&scope, "b", LONG_MS).await.expect("renew"));
     two.release(&scope, "b").await.expect("release");
 }
 
-/// Renews the lock for three TTLs. If the machine stalls for a whole TTL, the lock expires legitimately and the test retries.
+/// Renews the lock for three TTLs. If the machine stalls for a whole TTL, the lock expires
+/// legitimately and the test retries.
 async fn is_kept_by_renewing<B: LockFixture>(fixture: &B) {
     let (one, two, scope) = (fixture.client(), fixture.client(), scope("kept"));
     for _ in 0..10 {
@@ -151,9 +226,15 @@ async fn renew_repeatedly<L: OuterLock>(one: &L, two: &L, scope: &Scope, ttl_ms:
         if left_ms == 0 {
             return false;
         }
-        assert!(refused, "a lock that is renewed in time MUST NOT go to another holder");
+        assert!(
+            refused,
+            "a lock that is renewed in time MUST NOT go to another holder"
+        );
         if !one.renew(scope, "a", ttl_ms).await.expect("renew") {
-            assert!(asked.elapsed() >= Duration::from_millis(left_ms), "renewing in time MUST succeed");
+            assert!(
+                asked.elapsed() >= Duration::from_millis(left_ms),
+                "renewing in time MUST succeed"
+            );
             return false;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -165,9 +246,19 @@ async fn reports_revocation<B: LockFixture>(fixture: &B) {
     let (one, two, scope) = (fixture.client(), fixture.client(), scope("taken"));
     take(&one, &scope, "a", LONG_MS).await;
     fixture.revoke(&scope).await;
-    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "the holder MUST learn that the lock was revoked");
-    assert_eq!(one.remaining_ms(&scope, "a"), 0, "the holder MUST NOT rely on a revoked lock");
-    assert!(!one.renew(&scope, "a", LONG_MS).await.expect("renew"), "renewing MUST NOT reacquire the lock");
+    assert!(
+        !one.renew(&scope, "a", LONG_MS).await.expect("renew"),
+        "the holder MUST learn that the lock was revoked"
+    );
+    assert_eq!(
+        one.remaining_ms(&scope, "a"),
+        0,
+        "the holder MUST NOT rely on a revoked lock"
+    );
+    assert!(
+        !one.renew(&scope, "a", LONG_MS).await.expect("renew"),
+        "renewing MUST NOT reacquire the lock"
+    );
     take(&two, &scope, "b", LONG_MS).await;
     two.release(&scope, "b").await.expect("release");
     take(&one, &scope, "a", LONG_MS).await;
@@ -177,14 +268,28 @@ async fn reports_revocation<B: LockFixture>(fixture: &B) {
 async fn keeps_names_apart<B: LockFixture>(fixture: &B) {
     let lock = fixture.client();
     let long = "x".repeat(2000);
-    let nasty =
-        ["shop", "shop2", "shop/", "shop/x", "", "*", "{shop}", "a\r\nDEL b", "\0", "' redis.call('FLUSHALL') --", "é\u{202e}", &long];
+    let nasty = [
+        "shop",
+        "shop2",
+        "shop/",
+        "shop/x",
+        "",
+        "*",
+        "{shop}",
+        "a\r\nDEL b",
+        "\0",
+        "' redis.call('FLUSHALL') --",
+        "é\u{202e}",
+        &long,
+    ];
     let mut scopes: Vec<Scope> = nasty.iter().map(|name| scope(name)).collect();
     scopes.extend(nasty.iter().map(|name| Scope::Cluster((*name).into())));
     scopes.push(Scope::External("a/b".into(), "c".into()));
     scopes.push(Scope::External("a".into(), "b/c".into()));
     scopes.push(Scope::External("suite".into(), "shop".into()));
-    let holders: Vec<String> = (0..scopes.len()).map(|n| format!("{}{n}", nasty[n % nasty.len()])).collect();
+    let holders: Vec<String> = (0..scopes.len())
+        .map(|n| format!("{}{n}", nasty[n % nasty.len()]))
+        .collect();
     for (scope, holder) in scopes.iter().zip(&holders) {
         take(&lock, scope, holder, LONG_MS).await;
     }
@@ -192,9 +297,13 @@ async fn keeps_names_apart<B: LockFixture>(fixture: &B) {
         lock.release(scope, holder).await.expect("release");
         for (scope, holder) in scopes.iter().zip(&holders).skip(index + 1) {
             assert!(lock.remaining_ms(scope, holder) > 0);
-            // Checking every pair would take a minute on etcd. The next scope and the last one are enough to detect a release that deleted too many keys.
+            // Checking every pair would take a minute on etcd. The next scope and the last one are
+            // enough to detect a release that deleted too many keys.
             if scope == &scopes[index + 1] || Some(scope) == scopes.last() {
-                assert!(lock.renew(scope, holder, LONG_MS).await.expect("renew"), "{scope:?} was released with another scope");
+                assert!(
+                    lock.renew(scope, holder, LONG_MS).await.expect("renew"),
+                    "{scope:?} was released with another scope"
+                );
             }
         }
     }
@@ -203,7 +312,8 @@ async fn keeps_names_apart<B: LockFixture>(fixture: &B) {
 /// The client and name of the holder that currently relies on the lock.
 type Incumbent<L> = Arc<Mutex<Option<(L, String)>>>;
 
-/// Contenders acquire the lock and either release or abandon it. Each new holder checks that the previous one no longer relies on it.
+/// Contenders acquire the lock and either release or abandon it. Each new holder checks that the
+/// previous one no longer relies on it.
 async fn never_has_two_holders<B: LockFixture>(fixture: &B) {
     const CONTENDERS: u64 = 6;
     const TURNS: u64 = 5;
@@ -211,13 +321,15 @@ async fn never_has_two_holders<B: LockFixture>(fixture: &B) {
     let incumbent: Incumbent<B::Lock> = Arc::default();
     let contenders: Vec<_> = (0..CONTENDERS)
         .map(|contender| {
-            let (lock, scope, incumbent) = (fixture.client(), scope.clone(), Arc::clone(&incumbent));
+            let (lock, scope, incumbent) =
+                (fixture.client(), scope.clone(), Arc::clone(&incumbent));
             tokio::spawn(async move {
                 for turn in 0..TURNS {
                     let holder = format!("contender {contender}, turn {turn}");
                     wait_for(&lock, &scope, &holder, ttl_ms).await;
                     enter(&incumbent, &lock, &scope, &holder);
-                    // Each contender abandons the lock in one turn, which varies between contenders.
+                    // Each contender abandons the lock in one turn, which varies between
+                    // contenders.
                     if turn != contender % TURNS {
                         tokio::time::sleep(POLL_INTERVAL).await;
                         leave(&incumbent, &holder);
@@ -239,13 +351,20 @@ fn enter<L: OuterLock + Clone>(incumbent: &Incumbent<L>, lock: &L, scope: &Scope
         return;
     }
     if let Some((other, name)) = &*incumbent {
-        assert_eq!(other.remaining_ms(scope, name), 0, "{holder} got the lock while {name} MAY still count on it");
+        assert_eq!(
+            other.remaining_ms(scope, name),
+            0,
+            "{holder} got the lock while {name} MAY still count on it"
+        );
     }
     *incumbent = Some((lock.clone(), holder.to_owned()));
 }
 
 fn leave<L>(incumbent: &Incumbent<L>, holder: &str) {
-    incumbent.lock().expect("the mutex is not poisoned").take_if(|(_, name)| name == holder);
+    incumbent
+        .lock()
+        .expect("the mutex is not poisoned")
+        .take_if(|(_, name)| name == holder);
 }
 
 async fn is_lost_when_the_server_is_gone<B: LockFixture>(fixture: &mut B) {
@@ -254,11 +373,24 @@ async fn is_lost_when_the_server_is_gone<B: LockFixture>(fixture: &mut B) {
     take(&lock, &scope, "a", fixture.ttl_ms()).await;
     fixture.stop().await;
     while lock.remaining_ms(&scope, "a") > 0 {
-        assert!(lock.renew(&scope, "a", fixture.ttl_ms()).await.is_err(), "renewing MUST fail without a server");
-        assert!(Instant::now() < deadline, "an unanswered renewal MUST NOT extend the lock");
+        assert!(
+            lock.renew(&scope, "a", fixture.ttl_ms()).await.is_err(),
+            "renewing MUST fail without a server"
+        );
+        assert!(
+            Instant::now() < deadline,
+            "an unanswered renewal MUST NOT extend the lock"
+        );
     }
     assert!(lock.renew(&scope, "a", fixture.ttl_ms()).await.is_err());
-    assert_eq!(lock.remaining_ms(&scope, "a"), 0, "after its deadline it counts as lost");
+    assert_eq!(
+        lock.remaining_ms(&scope, "a"),
+        0,
+        "after its deadline it counts as lost"
+    );
     assert!(lock.acquire(&scope, "a", fixture.ttl_ms()).await.is_err());
-    assert!(lock.release(&scope, "a").await.is_err(), "releasing MUST fail without a server");
+    assert!(
+        lock.release(&scope, "a").await.is_err(),
+        "releasing MUST fail without a server"
+    );
 }

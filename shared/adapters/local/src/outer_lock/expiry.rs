@@ -6,7 +6,8 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-/// Returns monotonic milliseconds since an arbitrary start. Changes of the wall clock do not affect it.
+/// Returns monotonic milliseconds since an arbitrary start. Changes of the wall clock do not affect
+/// it.
 pub type Stopwatch = Arc<dyn Fn() -> u64 + Send + Sync>;
 
 /// A stopwatch on the machine's monotonic clock.
@@ -27,7 +28,10 @@ pub struct ExpiryTracker {
 
 impl fmt::Debug for ExpiryTracker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ExpiryTracker").field("drift", &self.drift).field("until_ms", &self.until_ms).finish_non_exhaustive()
+        f.debug_struct("ExpiryTracker")
+            .field("drift", &self.drift)
+            .field("until_ms", &self.until_ms)
+            .finish_non_exhaustive()
     }
 }
 
@@ -35,12 +39,18 @@ impl ExpiryTracker {
     /// `drift` is the fraction (0..1) of each TTL that the holder does not rely on.
     #[must_use]
     pub fn new(stopwatch: Stopwatch, drift: f64) -> Self {
-        Self { stopwatch, drift, until_ms: Mutex::default() }
+        Self {
+            stopwatch,
+            drift,
+            until_ms: Mutex::default(),
+        }
     }
 
-    /// Call this before sending a request for `ttl_ms`, and pass the result to [`ExpiryTracker::confirm`].
+    /// Call this before sending a request for `ttl_ms`, and pass the result to
+    /// [`ExpiryTracker::confirm`].
     ///
-    /// From this point the server may have shortened the lock to this TTL, even if its response is lost.
+    /// From this point the server may have shortened the lock to this TTL, even if its response is
+    /// lost.
     #[must_use]
     pub fn begin_request(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> u64 {
         let sent_ms = (self.stopwatch)();
@@ -69,14 +79,17 @@ impl ExpiryTracker {
     #[must_use]
     pub fn remaining_ms(&self, scope: &Scope, holder: &str) -> u64 {
         let now_ms = (self.stopwatch)();
-        self.lock().get(&key(scope, holder)).map_or(0, |until_ms| until_ms.saturating_sub(now_ms))
+        self.lock()
+            .get(&key(scope, holder))
+            .map_or(0, |until_ms| until_ms.saturating_sub(now_ms))
     }
 
     fn end_ms(&self, sent_ms: u64, ttl_ms: u64) -> u64 {
         sent_ms.saturating_add((ttl_ms as f64 * (1.0 - self.drift)).floor() as u64)
     }
 
-    /// Ignores poisoning, because each change is a single map operation and leaves the map consistent.
+    /// Ignores poisoning, because each change is a single map operation and leaves the map
+    /// consistent.
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, u64>> {
         self.until_ms.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -98,22 +111,37 @@ mod tests {
     fn tracker() -> (Arc<AtomicU64>, ExpiryTracker) {
         let now = Arc::new(AtomicU64::new(5_000));
         let read = Arc::clone(&now);
-        (now, ExpiryTracker::new(Arc::new(move || read.load(Ordering::SeqCst)), 0.1))
+        (
+            now,
+            ExpiryTracker::new(Arc::new(move || read.load(Ordering::SeqCst)), 0.1),
+        )
     }
 
     #[test]
     fn counts_from_send_time_minus_drift() {
         let (now, tracker) = tracker();
         let sent_ms = tracker.begin_request(&scope(), "a", 1_000);
-        assert_eq!(tracker.remaining_ms(&scope(), "a"), 0, "nothing is confirmed yet");
+        assert_eq!(
+            tracker.remaining_ms(&scope(), "a"),
+            0,
+            "nothing is confirmed yet"
+        );
         now.store(5_300, Ordering::SeqCst);
         tracker.confirm(&scope(), "a", sent_ms, 1_000);
-        assert_eq!(tracker.remaining_ms(&scope(), "a"), 600, "0.9 of the TTL, less the 300 ms that the answer took");
+        assert_eq!(
+            tracker.remaining_ms(&scope(), "a"),
+            600,
+            "0.9 of the TTL, less the 300 ms that the answer took"
+        );
         assert_eq!(tracker.remaining_ms(&scope(), "b"), 0);
         now.store(5_900, Ordering::SeqCst);
         assert_eq!(tracker.remaining_ms(&scope(), "a"), 0);
         now.store(9_000, Ordering::SeqCst);
-        assert_eq!(tracker.remaining_ms(&scope(), "a"), 0, "an expired lock stays expired");
+        assert_eq!(
+            tracker.remaining_ms(&scope(), "a"),
+            0,
+            "an expired lock stays expired"
+        );
     }
 
     #[test]

@@ -7,8 +7,9 @@ use std::fmt::Write as _;
 /// Longer parts are hashed.
 const PART_MAX: usize = 200;
 
-/// `PREFIX/ns/CLUSTER/NAMESPACE`, `PREFIX/cluster/CLUSTER` or `PREFIX/ext/SYSTEM/ID`. Every byte of a name that is not a letter, a digit,
-/// `-`, `.` or `_` is written as `%XX`, so a name has no slash, no brace and no line end.
+/// `PREFIX/ns/CLUSTER/NAMESPACE`, `PREFIX/cluster/CLUSTER` or `PREFIX/ext/SYSTEM/ID`. Every byte of
+/// a name that is not a letter, a digit, `-`, `.` or `_` is written as `%XX`, so a name has no
+/// slash, no brace and no line end.
 #[must_use]
 pub fn scope_key(prefix: &str, scope: &Scope) -> String {
     let (kind, parts) = match scope {
@@ -35,7 +36,11 @@ fn encode(part: &str) -> String {
         }
     }
     // A colon is never left in an encoded name, so a hash cannot be mistaken for one.
-    if out.len() > PART_MAX { format!("sha256:{}", hex::encode(Sha256::digest(part))) } else { out }
+    if out.len() > PART_MAX {
+        format!("sha256:{}", hex::encode(Sha256::digest(part)))
+    } else {
+        out
+    }
 }
 
 #[cfg(test)]
@@ -44,26 +49,54 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn namespace(cluster: &str, name: &str) -> String {
-        scope_key("picket/locks", &Scope::Namespace(cluster.into(), name.into()))
+        scope_key(
+            "picket/locks",
+            &Scope::Namespace(cluster.into(), name.into()),
+        )
     }
 
     #[test]
     fn keeps_ordinary_names_readable() {
         assert_eq!(namespace("east-1", "shop"), "picket/locks/ns/east-1/shop");
-        assert_eq!(scope_key("p", &Scope::Cluster("east".into())), "p/cluster/east");
-        assert_eq!(scope_key("p", &Scope::External("github".into(), "acme/app".into())), "p/ext/github/acme%2Fapp");
+        assert_eq!(
+            scope_key("p", &Scope::Cluster("east".into())),
+            "p/cluster/east"
+        );
+        assert_eq!(
+            scope_key("p", &Scope::External("github".into(), "acme/app".into())),
+            "p/ext/github/acme%2Fapp"
+        );
     }
 
     #[test]
     fn keys_never_collide() {
         let long = "x".repeat(300);
-        let names = ["a", "a/b", "a%2Fb", "a%", "a\n", "a\0", "a b", "{a}", "a*", "", "é", "..", &long, &format!("{long}y")];
+        let names = [
+            "a",
+            "a/b",
+            "a%2Fb",
+            "a%",
+            "a\n",
+            "a\0",
+            "a b",
+            "{a}",
+            "a*",
+            "",
+            "é",
+            "..",
+            &long,
+            &format!("{long}y"),
+        ];
         let mut keys = BTreeSet::new();
         for one in names {
             for two in names {
                 let key = namespace(one, two);
                 assert_eq!(key.matches('/').count(), 4, "{key}");
-                assert!(key.bytes().all(|b| b.is_ascii_graphic() && !b"{}*?[]".contains(&b)), "{key}");
+                assert!(
+                    key.bytes()
+                        .all(|b| b.is_ascii_graphic() && !b"{}*?[]".contains(&b)),
+                    "{key}"
+                );
                 assert!(keys.insert(key), "({one:?}, {two:?}) shares a key");
             }
         }

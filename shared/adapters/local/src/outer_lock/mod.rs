@@ -22,12 +22,17 @@ pub struct LockSettings {
     pub key_prefix: String,
     /// The timeout of one call, however many servers it tries.
     pub call_timeout: Duration,
-    /// The allowance for clock drift between the server and this machine: the fraction (0..1) of each TTL that the holder does not rely on.
+    /// The allowance for clock drift between the server and this machine: the fraction (0..1) of
+    /// each TTL that the holder does not rely on.
     pub drift: f64,
 }
 
 impl Default for LockSettings {
     fn default() -> Self {
-        Self { key_prefix: "picket/locks".to_owned(), call_timeout: Duration::from_secs(2), drift: 0.01 }
+        Self {
+            key_prefix: "picket/locks".to_owned(),
+            call_timeout: Duration::from_secs(2),
+            drift: 0.01,
+        }
     }
 }

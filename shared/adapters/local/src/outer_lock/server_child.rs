@@ -27,11 +27,17 @@ pub struct ServerProgram {
 }
 
 impl ServerChild {
-    /// Writes `files` to the data folder, starts the server, and polls until `is_ready` returns true.
+    /// Writes `files` to the data folder, starts the server, and polls until `is_ready` returns
+    /// true.
     ///
     /// # Panics
-    /// Panics if the program is not installed or does not start, so that a test never passes without its server.
-    pub async fn start(server: &ServerProgram, files: &[(&str, &str)], is_ready: impl AsyncFn(&[u16]) -> bool) -> Self {
+    /// Panics if the program is not installed or does not start, so that a test never passes
+    /// without its server.
+    pub async fn start(
+        server: &ServerProgram,
+        files: &[(&str, &str)],
+        is_ready: impl AsyncFn(&[u16]) -> bool,
+    ) -> Self {
         let mut log = String::new();
         for _ in 0..STARTS_MAX {
             let mut started = Self::spawn(server, files);
@@ -44,12 +50,19 @@ impl ServerChild {
             }
             log = std::fs::read_to_string(started.folder.path().join("log")).unwrap_or_default();
         }
-        panic!("{} did not start; the end of its log: {}", server.program, &log[log.floor_char_boundary(log.len().saturating_sub(2000))..]);
+        panic!(
+            "{} did not start; the end of its log: {}",
+            server.program,
+            &log[log.floor_char_boundary(log.len().saturating_sub(2000))..]
+        );
     }
 
     fn spawn(server: &ServerProgram, files: &[(&str, &str)]) -> Self {
         let program = find(server.program).unwrap_or_else(|| {
-            panic!("{} is not installed: `apt-get install {}` (`cargo xtask test` does it)", server.program, server.debian)
+            panic!(
+                "{} is not installed: `apt-get install {}` (`cargo xtask test` does it)",
+                server.program, server.debian
+            )
         });
         let folder = tempfile::tempdir().expect("a temporary folder");
         for (name, text) in files {
@@ -65,7 +78,11 @@ impl ServerChild {
             .stderr(log)
             .spawn()
             .expect("the server's process");
-        Self { child, folder, ports }
+        Self {
+            child,
+            folder,
+            ports,
+        }
     }
 
     pub fn port(&self, index: usize) -> u16 {
@@ -96,13 +113,23 @@ impl Drop for ServerChild {
 
 fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders =
-        std::env::split_paths(&path).chain([PathBuf::from("/usr/bin"), PathBuf::from("/usr/sbin"), PathBuf::from("/usr/local/bin")]);
-    folders.map(|folder| folder.join(program)).find(|file| file.is_file())
+    let folders = std::env::split_paths(&path).chain([
+        PathBuf::from("/usr/bin"),
+        PathBuf::from("/usr/sbin"),
+        PathBuf::from("/usr/local/bin"),
+    ]);
+    folders
+        .map(|folder| folder.join(program))
+        .find(|file| file.is_file())
 }
 
 /// Returns distinct ports that are currently free.
 fn free_ports(count: usize) -> Vec<u16> {
-    let listeners: Vec<_> = (0..count).map(|_| std::net::TcpListener::bind(("127.0.0.1", 0)).expect("a free port")).collect();
-    listeners.iter().map(|listener| listener.local_addr().expect("its address").port()).collect()
+    let listeners: Vec<_> = (0..count)
+        .map(|_| std::net::TcpListener::bind(("127.0.0.1", 0)).expect("a free port"))
+        .collect();
+    listeners
+        .iter()
+        .map(|listener| listener.local_addr().expect("its address").port())
+        .collect()
 }

@@ -1,6 +1,9 @@
 //! Test certificates for a lock server with mutual TLS.
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose as Usage, IsCa, Issuer, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose as Usage, IsCa, Issuer,
+    KeyPair,
+};
 
 /// All values are PEM-encoded.
 pub struct TestPki {
@@ -24,21 +27,35 @@ impl TestPki {
             leaf.distinguished_name.push(DnType::CommonName, name);
             leaf.extended_key_usages = usages.to_vec();
             let key = KeyPair::generate().expect("a key");
-            (leaf.signed_by(&key, &issuer).expect("a certificate").pem(), key.serialize_pem())
+            (
+                leaf.signed_by(&key, &issuer).expect("a certificate").pem(),
+                key.serialize_pem(),
+            )
         };
         // etcd's JSON gateway is a client of its own server, with the server's certificate.
         let server = leaf("localhost", &[Usage::ServerAuth, Usage::ClientAuth]);
         let client = leaf("picket", &[Usage::ClientAuth]);
-        Self { ca: ca_pem, server, client }
+        Self {
+            ca: ca_pem,
+            server,
+            client,
+        }
     }
 
     /// Returns the names and contents of the server's files.
     pub fn files(&self) -> [(&str, &str); 3] {
-        [("ca.pem", &self.ca), ("server.pem", &self.server.0), ("server.key", &self.server.1)]
+        [
+            ("ca.pem", &self.ca),
+            ("server.pem", &self.server.0),
+            ("server.key", &self.server.1),
+        ]
     }
 
     /// Returns the client's certificate and key.
     pub fn identity(&self) -> (Vec<u8>, Vec<u8>) {
-        (self.client.0.clone().into_bytes(), self.client.1.clone().into_bytes())
+        (
+            self.client.0.clone().into_bytes(),
+            self.client.1.clone().into_bytes(),
+        )
     }
 }

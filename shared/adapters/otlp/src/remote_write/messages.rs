@@ -67,12 +67,14 @@ pub(crate) struct NativeHistogram {
     pub count: Option<Count>,
     #[prost(double, tag = "3")]
     pub sum: f64,
-    /// Resolution: each power of two is divided into 2^schema buckets. -53 stands for the bounds in `custom_values`.
+    /// Resolution: each power of two is divided into 2^schema buckets. -53 stands for the bounds in
+    /// `custom_values`.
     #[prost(sint32, tag = "4")]
     pub schema: i32,
     #[prost(oneof = "ZeroCount", tags = "6, 7")]
     pub zero_count: Option<ZeroCount>,
-    /// The counts of negative observations, either as deltas between buckets or as absolute numbers.
+    /// The counts of negative observations, either as deltas between buckets or as absolute
+    /// numbers.
     #[prost(sint64, repeated, tag = "9")]
     pub negative_deltas: Vec<i64>,
     #[prost(double, repeated, tag = "10")]
@@ -109,7 +111,8 @@ pub(crate) enum ZeroCount {
 /// Consecutive buckets.
 #[derive(Copy, Clone, PartialEq, Eq, Message)]
 pub(crate) struct BucketSpan {
-    /// Number of buckets left out since the previous span. For the first span, the index of its first bucket.
+    /// Number of buckets left out since the previous span. For the first span, the index of its
+    /// first bucket.
     #[prost(sint32, tag = "1")]
     pub offset: i32,
     #[prost(uint32, tag = "2")]

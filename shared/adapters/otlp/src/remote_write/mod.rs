@@ -1,7 +1,8 @@
 //! Receives Prometheus remote write, versions 1 and 2, and publishes the samples unchanged.
 //!
-//! The gateway does not assemble classic histograms, because their buckets may arrive in different requests. Detection sees all requests
-//! and assembles them. Native histograms arrive whole, and are published as the same buckets.
+//! The gateway does not assemble classic histograms, because their buckets may arrive in different
+//! requests. Detection sees all requests and assembles them. Native histograms arrive whole, and
+//! are published as the same buckets.
 
 pub(super) mod messages;
 mod native;
@@ -26,7 +27,8 @@ use prost::Message;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The label that holds the name of a series. A point with this attribute is a Prometheus sample, and its attributes are the labels.
+/// The label that holds the name of a series. A point with this attribute is a Prometheus sample,
+/// and its attributes are the labels.
 const NAME: &str = "__name__";
 /// Message names in the content type.
 const VERSION_1: &str = "prometheus.WriteRequest";
@@ -34,8 +36,14 @@ const VERSION_2: &str = "io.prometheus.write.v2.Request";
 /// Rejection reasons, each with the text that follows the count in the response.
 const REJECTION_MESSAGES: [(&str, &str); 4] = [
     ("no_name", "series have no label __name__"),
-    ("unknown_symbol", "series refer to symbols that are not in the request"),
-    ("inconsistent_histogram", "native histograms are inconsistent"),
+    (
+        "unknown_symbol",
+        "series refer to symbols that are not in the request",
+    ),
+    (
+        "inconsistent_histogram",
+        "native histograms are inconsistent",
+    ),
     ("too_large", "samples are too large"),
 ];
 
@@ -56,18 +64,29 @@ impl WriteCounts {
     fn headers(self) -> HeaderMap {
         let counts = [
             ("x-prometheus-remote-write-samples-written", self.samples),
-            ("x-prometheus-remote-write-histograms-written", self.histograms),
+            (
+                "x-prometheus-remote-write-histograms-written",
+                self.histograms,
+            ),
             // Exemplars are not read.
             ("x-prometheus-remote-write-exemplars-written", 0),
         ];
-        counts.into_iter().map(|(name, count)| (HeaderName::from_static(name), HeaderValue::from(count))).collect()
+        counts
+            .into_iter()
+            .map(|(name, count)| (HeaderName::from_static(name), HeaderValue::from(count)))
+            .collect()
     }
 }
 
-pub(super) async fn write<I: TelemetryIngestor + 'static>(State(intake): State<Arc<Intake<I>>>, request: Request) -> Response {
+pub(super) async fn write<I: TelemetryIngestor + 'static>(
+    State(intake): State<Arc<Intake<I>>>,
+    request: Request,
+) -> Response {
     let version = version(request.headers());
     let (written, refusal) = match ingest(&intake, request, &version).await {
-        Ok((written, None)) => return (StatusCode::NO_CONTENT, headers(&version, written)).into_response(),
+        Ok((written, None)) => {
+            return (StatusCode::NO_CONTENT, headers(&version, written)).into_response();
+        }
         Ok((written, Some(wrong))) => (written, Refusal::new(Reason::Invalid, wrong)),
         Err(refusal) => {
             intake.count(&refusal);
@@ -75,14 +94,28 @@ pub(super) async fn write<I: TelemetryIngestor + 'static>(State(intake): State<A
         }
     };
     // By default, Prometheus drops the samples after a 429 and sends them again after a 503.
-    let status = if refusal.reason == Reason::Full { StatusCode::SERVICE_UNAVAILABLE } else { status_of(refusal.reason).0 };
+    let status = if refusal.reason == Reason::Full {
+        StatusCode::SERVICE_UNAVAILABLE
+    } else {
+        status_of(refusal.reason).0
+    };
     // Prometheus logs the first line of the answer.
-    (status, headers(&version, written), refusal.retry_after(), format!("{}\n", refusal.message)).into_response()
+    (
+        status,
+        headers(&version, written),
+        refusal.retry_after(),
+        format!("{}\n", refusal.message),
+    )
+        .into_response()
 }
 
 /// Returns the headers of the answer. Senders of version 1 expect none.
 fn headers(version: &Result<Version, Refusal>, written: WriteCounts) -> HeaderMap {
-    if matches!(version, Ok(Version::Two)) { written.headers() } else { HeaderMap::new() }
+    if matches!(version, Ok(Version::Two)) {
+        written.headers()
+    } else {
+        HeaderMap::new()
+    }
 }
 
 /// Publishes the valid samples of a request. Also returns a description of any rejected ones.
@@ -92,7 +125,9 @@ async fn ingest<I: TelemetryIngestor>(
     version: &Result<Version, Refusal>,
 ) -> Result<(WriteCounts, Option<String>), Refusal> {
     let (grant, _slot) = intake.admit(request.headers())?;
-    let version = version.as_ref().map_err(|refusal| Refusal::new(refusal.reason, refusal.message.clone()))?;
+    let version = version
+        .as_ref()
+        .map_err(|refusal| Refusal::new(refusal.reason, refusal.message.clone()))?;
     let packed = read_body(request.into_body(), intake.body_max_bytes).await?;
     let body = decompress_request(&packed, intake.body_max_bytes)?;
     let mut samples = Samples::new(&grant.cluster);
@@ -103,9 +138,12 @@ async fn ingest<I: TelemetryIngestor>(
     let (batches, rejected, written) = samples.finish();
     intake.publish(&grant, batches).await?;
     intake.rejections.count(Reason::Invalid, rejected.count);
-    let wrong: Vec<_> =
-        REJECTION_MESSAGES.iter().filter_map(|(reason, what)| Some(format!("{} {what}", rejected.reasons.get(reason)?))).collect();
-    // The gateway has accepted everything else. Prometheus does not repeat a request after this status.
+    let wrong: Vec<_> = REJECTION_MESSAGES
+        .iter()
+        .filter_map(|(reason, what)| Some(format!("{} {what}", rejected.reasons.get(reason)?)))
+        .collect();
+    // The gateway has accepted everything else. Prometheus does not repeat a request after this
+    // status.
     Ok((written, (!wrong.is_empty()).then(|| wrong.join("; "))))
 }
 
@@ -119,21 +157,38 @@ fn decoded<M: Message + Default>(body: &[u8], name: &str) -> Result<M, Refusal> 
 
 /// Returns the version that the content type names. Without a message name, it is version 1.
 fn version(headers: &HeaderMap) -> Result<Version, Refusal> {
-    let header = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default().trim();
+    let header = |name| {
+        headers
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default()
+            .trim()
+    };
     let mut content_type = header(CONTENT_TYPE).split(';').map(str::trim);
     let media_type = content_type.next().unwrap_or_default();
-    let name = content_type.find_map(|parameter| parameter.split_once('=').filter(|(key, _)| key.trim().eq_ignore_ascii_case("proto")));
+    let name = content_type.find_map(|parameter| {
+        parameter
+            .split_once('=')
+            .filter(|(key, _)| key.trim().eq_ignore_ascii_case("proto"))
+    });
     let name = name.map_or(VERSION_1, |(_, name)| name.trim().trim_matches('"'));
-    let is_protobuf = media_type.is_empty() || media_type.eq_ignore_ascii_case("application/x-protobuf");
-    let version = [(VERSION_1, Version::One), (VERSION_2, Version::Two)].into_iter().find(|(known, _)| name.eq_ignore_ascii_case(known));
+    let is_protobuf =
+        media_type.is_empty() || media_type.eq_ignore_ascii_case("application/x-protobuf");
+    let version = [(VERSION_1, Version::One), (VERSION_2, Version::Two)]
+        .into_iter()
+        .find(|(known, _)| name.eq_ignore_ascii_case(known));
     let Some((_, version)) = version.filter(|_| is_protobuf) else {
-        let why = format!("send `application/x-protobuf` with the message {VERSION_1} or {VERSION_2}");
+        let why =
+            format!("send `application/x-protobuf` with the message {VERSION_1} or {VERSION_2}");
         return Err(Refusal::new(Reason::UnsupportedType, why));
     };
     match header(CONTENT_ENCODING) {
         "" => Ok(version),
         snappy if snappy.eq_ignore_ascii_case("snappy") => Ok(version),
-        other => Err(Refusal::new(Reason::UnsupportedEncoding, format!("`{other}` is not supported: use snappy"))),
+        other => Err(Refusal::new(
+            Reason::UnsupportedEncoding,
+            format!("`{other}` is not supported: use snappy"),
+        )),
     }
 }
 
@@ -142,16 +197,28 @@ fn decompress_request(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, Refusa
     if snap::raw::decompress_len(packed).map_err(wrong)? > bytes_max {
         return Err(too_large(bytes_max));
     }
-    snap::raw::Decoder::new().decompress_vec(packed).map_err(wrong)
+    snap::raw::Decoder::new()
+        .decompress_vec(packed)
+        .map_err(wrong)
 }
 
-/// Converts scraped samples like those of remote write. Each has the labels of its series, `__name__` among them.
+/// Converts scraped samples like those of remote write. Each has the labels of its series,
+/// `__name__` among them.
 pub fn normalise_samples(
     samples: impl IntoIterator<Item = (BTreeMap<String, String>, Timestamp, f64)>,
     cluster: &ClusterName,
 ) -> Vec<SignalBatch> {
     let mut all = Samples::new(cluster);
-    samples.into_iter().for_each(|(labels, at, value)| all.series(labels, &[Sample { value, timestamp: at.0 }], &[]));
+    samples.into_iter().for_each(|(labels, at, value)| {
+        all.series(
+            labels,
+            &[Sample {
+                value,
+                timestamp: at.0,
+            }],
+            &[],
+        )
+    });
     all.finish().0
 }
 
@@ -164,16 +231,26 @@ struct Samples {
 
 impl Samples {
     fn new(cluster: &ClusterName) -> Self {
-        Self { cluster: cluster.clone(), batches: Batches::new(cluster), written: WriteCounts::default() }
+        Self {
+            cluster: cluster.clone(),
+            batches: Batches::new(cluster),
+            written: WriteCounts::default(),
+        }
     }
 
     fn add_version_1(&mut self, request: &WriteRequest) -> Result<(), Refusal> {
         if !request.of_version_2.is_empty() {
-            return Err(malformed(format!("this is version 2: send it with the content type `application/x-protobuf;proto={VERSION_2}`")));
+            return Err(malformed(format!(
+                "this is version 2: send it with the content type \
+                 `application/x-protobuf;proto={VERSION_2}`"
+            )));
         }
         for series in &request.timeseries {
             let mut labels = BTreeMap::new();
-            series.labels.iter().for_each(|label| insert_text(&mut labels, &label.name, &label.value));
+            series
+                .labels
+                .iter()
+                .for_each(|label| insert_text(&mut labels, &label.name, &label.value));
             self.series(labels, &series.samples, &series.histograms);
         }
         Ok(())
@@ -183,25 +260,41 @@ impl Samples {
         let symbol = |place: u32| request.symbols.get(place as usize);
         for series in &request.timeseries {
             let (pairs, rest) = series.labels_refs.as_chunks::<2>();
-            let labels: Option<Vec<_>> = pairs.iter().map(|[name, value]| Some((symbol(*name)?, symbol(*value)?))).collect();
+            let labels: Option<Vec<_>> = pairs
+                .iter()
+                .map(|[name, value]| Some((symbol(*name)?, symbol(*value)?)))
+                .collect();
             let Some(texts) = labels.filter(|_| rest.is_empty()) else {
                 self.batches.rejected.add("unknown_symbol");
                 continue;
             };
             let mut labels = BTreeMap::new();
-            texts.into_iter().for_each(|(name, value)| insert_text(&mut labels, name, value));
+            texts
+                .into_iter()
+                .for_each(|(name, value)| insert_text(&mut labels, name, value));
             self.series(labels, &series.samples, &series.histograms);
         }
     }
 
-    fn series(&mut self, labels: BTreeMap<String, String>, samples: &[Sample], histograms: &[NativeHistogram]) {
+    fn series(
+        &mut self,
+        labels: BTreeMap<String, String>,
+        samples: &[Sample],
+        histograms: &[NativeHistogram],
+    ) {
         let Some(name) = labels.get(NAME).filter(|name| !name.is_empty()).cloned() else {
             return self.batches.rejected.add("no_name");
         };
-        // Prometheus adds the prefix `exported_` to an exporter's label if the scrape target has a label with the same name. The prefixed
-        // label describes the measured object.
-        let namespace = labels.get("exported_namespace").or_else(|| labels.get("namespace")).map_or("", String::as_str);
-        let resource = Resource { service: service(&self.cluster, namespace, ""), ..Resource::default() };
+        // Prometheus adds the prefix `exported_` to an exporter's label if the scrape target has a
+        // label with the same name. The prefixed label describes the measured object.
+        let namespace = labels
+            .get("exported_namespace")
+            .or_else(|| labels.get("namespace"))
+            .map_or("", String::as_str);
+        let resource = Resource {
+            service: service(&self.cluster, namespace, ""),
+            ..Resource::default()
+        };
         let point = |labels: &BTreeMap<String, String>, name: &str, at: i64, value: f64| {
             Signal::Metric(MetricPoint {
                 resource: resource.clone(),
@@ -213,11 +306,16 @@ impl Samples {
             })
         };
         let before = self.batches.rejected.count;
-        // Values that are not finite numbers are left out, because they mark the end of a series or a missing measurement.
+        // Values that are not finite numbers are left out, because they mark the end of a series or
+        // a missing measurement.
         for sample in samples.iter().filter(|sample| sample.value.is_finite()) {
-            self.batches.push(SignalKind::Metrics, point(&labels, &name, sample.timestamp, sample.value));
+            self.batches.push(
+                SignalKind::Metrics,
+                point(&labels, &name, sample.timestamp, sample.value),
+            );
         }
-        self.written.samples += (samples.len() as u64).saturating_sub(self.batches.rejected.count - before);
+        self.written.samples +=
+            (samples.len() as u64).saturating_sub(self.batches.rejected.count - before);
         if histograms.is_empty() {
             return;
         }
@@ -229,9 +327,16 @@ impl Samples {
                 _ if histogram.is_stale() => {}
                 Ok(buckets) => {
                     for (bound, count) in buckets {
-                        let bound = if bound.is_finite() { bound.to_string() } else { "+Inf".to_owned() };
+                        let bound = if bound.is_finite() {
+                            bound.to_string()
+                        } else {
+                            "+Inf".to_owned()
+                        };
                         labels.insert("le".to_owned(), bound);
-                        self.batches.push(SignalKind::Metrics, point(&labels, &name, histogram.timestamp, count));
+                        self.batches.push(
+                            SignalKind::Metrics,
+                            point(&labels, &name, histogram.timestamp, count),
+                        );
                     }
                 }
                 Err(native::Inconsistent) => {

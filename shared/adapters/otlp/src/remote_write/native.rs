@@ -1,14 +1,16 @@
 //! Converts native histograms into the cumulative buckets of classic ones, which detection reads.
 //!
-//! The bounds are always the same powers of two, because a native histogram can change its resolution at any time, and a bucket that
-//! appears late would look like new observations. At every resolution from schema 0 on, each power of two is the bound of a bucket.
+//! The bounds are always the same powers of two, because a native histogram can change its
+//! resolution at any time, and a bucket that appears late would look like new observations. At
+//! every resolution from schema 0 on, each power of two is the bound of a bucket.
 
 use super::messages::{BucketSpan, Count, NativeHistogram, ZeroCount};
 
 /// The schema of histograms with custom bounds.
 const CUSTOM_BOUNDS: i32 = -53;
 const SCHEMAS: std::ops::RangeInclusive<i32> = -4..=8;
-/// Exponents of the bounds for durations in seconds (1 ms to 64 s) and in milliseconds (1 ms to 65 s).
+/// Exponents of the bounds for durations in seconds (1 ms to 64 s) and in milliseconds (1 ms to 65
+/// s).
 const SECONDS: std::ops::RangeInclusive<i32> = -10..=6;
 const MILLISECONDS: std::ops::RangeInclusive<i32> = 0..=16;
 
@@ -24,8 +26,8 @@ impl NativeHistogram {
         self.sum.to_bits() == STALE
     }
 
-    /// Returns upper bounds, and for each the number of observations up to it. The last bound is infinite. `name` is the histogram's name,
-    /// which indicates its unit.
+    /// Returns upper bounds, and for each the number of observations up to it. The last bound is
+    /// infinite. `name` is the histogram's name, which indicates its unit.
     pub(super) fn cumulative(&self, name: &str) -> Result<Vec<(f64, f64)>, Inconsistent> {
         let all = match self.count {
             Some(Count::Whole(count)) => count as f64,
@@ -37,25 +39,46 @@ impl NativeHistogram {
             Some(ZeroCount::Float(count)) => count,
             None => 0.0,
         };
-        let below: f64 = counts(&self.negative_deltas, &self.negative_counts)?.iter().sum();
-        let buckets = indexed(&self.positive_spans, &counts(&self.positive_deltas, &self.positive_counts)?)?;
+        let below: f64 = counts(&self.negative_deltas, &self.negative_counts)?
+            .iter()
+            .sum();
+        let buckets = indexed(
+            &self.positive_spans,
+            &counts(&self.positive_deltas, &self.positive_counts)?,
+        )?;
         let lowest = at_zero + below;
         // NaN observations are included in `count` but not in any bucket.
         let counted = lowest + buckets.iter().map(|(_, count)| count).sum::<f64>();
         if !all.is_finite() || !(0.0..=all * (1.0 + 1e-9)).contains(&counted) {
             return Err(Inconsistent);
         }
-        // The upper bound of each bucket as an exponent of two, or as an index of the custom bounds.
+        // The upper bound of each bucket as an exponent of two, or as an index of the custom
+        // bounds.
         let (bounds, scale) = match self.schema {
             CUSTOM_BOUNDS => {
                 if !self.custom_values.is_sorted_by(|a, b| a < b) {
                     return Err(Inconsistent);
                 }
-                ((0..).zip(&self.custom_values).map(|(index, bound)| (f64::from(index), *bound)).collect::<Vec<_>>(), 1.0)
+                (
+                    (0..)
+                        .zip(&self.custom_values)
+                        .map(|(index, bound)| (f64::from(index), *bound))
+                        .collect::<Vec<_>>(),
+                    1.0,
+                )
             }
             schema if SCHEMAS.contains(&schema) => {
-                let exponents = if name.ends_with("_milliseconds") || name.ends_with("_ms") { MILLISECONDS } else { SECONDS };
-                (exponents.map(|exponent| (f64::from(exponent), f64::from(exponent).exp2())).collect(), f64::from(-schema).exp2())
+                let exponents = if name.ends_with("_milliseconds") || name.ends_with("_ms") {
+                    MILLISECONDS
+                } else {
+                    SECONDS
+                };
+                (
+                    exponents
+                        .map(|exponent| (f64::from(exponent), f64::from(exponent).exp2()))
+                        .collect(),
+                    f64::from(-schema).exp2(),
+                )
             }
             _ => return Err(Inconsistent),
         };
@@ -63,7 +86,9 @@ impl NativeHistogram {
         let mut up_to = lowest;
         let mut cumulative = Vec::with_capacity(bounds.len() + 1);
         for (place, bound) in bounds {
-            while let Some((_, count)) = buckets.next_if(|(index, _)| *index as f64 * scale <= place) {
+            while let Some((_, count)) =
+                buckets.next_if(|(index, _)| *index as f64 * scale <= place)
+            {
                 up_to += count;
             }
             cumulative.push((bound, up_to));
@@ -80,8 +105,13 @@ fn counts(deltas: &[i64], counts: &[f64]) -> Result<Vec<f64>, Inconsistent> {
         last = last.checked_add(*delta)?;
         Some(last as f64)
     });
-    let all: Option<Vec<f64>> = if deltas.is_empty() { Some(counts.to_vec()) } else { of_deltas.collect() };
-    all.filter(|all| all.iter().all(|count| *count >= 0.0)).ok_or(Inconsistent)
+    let all: Option<Vec<f64>> = if deltas.is_empty() {
+        Some(counts.to_vec())
+    } else {
+        of_deltas.collect()
+    };
+    all.filter(|all| all.iter().all(|count| *count >= 0.0))
+        .ok_or(Inconsistent)
 }
 
 /// Returns the index and the count of each bucket.
@@ -100,7 +130,11 @@ fn indexed(spans: &[BucketSpan], counts: &[f64]) -> Result<Vec<(i64, f64)>, Inco
             index += 1;
         }
     }
-    if counts.next().is_some() { Err(Inconsistent) } else { Ok(buckets) }
+    if counts.next().is_some() {
+        Err(Inconsistent)
+    } else {
+        Ok(buckets)
+    }
 }
 
 #[cfg(test)]
@@ -112,14 +146,19 @@ mod tests {
         NativeHistogram {
             count: Some(Count::Whole(count)),
             schema,
-            positive_spans: vec![BucketSpan { offset: first, length: deltas.len() as u32 }],
+            positive_spans: vec![BucketSpan {
+                offset: first,
+                length: deltas.len() as u32,
+            }],
             positive_deltas: deltas.to_vec(),
             ..NativeHistogram::default()
         }
     }
 
     fn up_to(histogram: &NativeHistogram, bound: f64) -> f64 {
-        let all = histogram.cumulative("http_request_duration_seconds").unwrap();
+        let all = histogram
+            .cumulative("http_request_duration_seconds")
+            .unwrap();
         all.iter().find(|(known, _)| *known == bound).unwrap().1
     }
 
@@ -127,34 +166,74 @@ mod tests {
     fn converts_every_resolution_to_powers_of_two() {
         // Schema 0: (0.5, 1] has 3 observations, (1, 2] has 5 and (2, 4] has 4.
         let coarse = of(0, 0, &[3, 2, -1], 12);
-        assert_eq!([0.5, 1.0, 2.0, 4.0, f64::INFINITY].map(|bound| up_to(&coarse, bound)), [0.0, 3.0, 8.0, 12.0, 12.0]);
-        // Schema 1 has two buckets in each power of two: (0.5, 0.71], (0.71, 1], (1, 1.41], (1.41, 2] …
+        assert_eq!(
+            [0.5, 1.0, 2.0, 4.0, f64::INFINITY].map(|bound| up_to(&coarse, bound)),
+            [0.0, 3.0, 8.0, 12.0, 12.0]
+        );
+        // Schema 1 has two buckets in each power of two: (0.5, 0.71], (0.71, 1], (1, 1.41], (1.41,
+        // 2] …
         let fine = of(1, -1, &[1, 1, 1, -1, 2], 12);
-        assert_eq!([0.5, 1.0, 2.0, 4.0].map(|bound| up_to(&fine, bound)), [0.0, 3.0, 8.0, 12.0]);
+        assert_eq!(
+            [0.5, 1.0, 2.0, 4.0].map(|bound| up_to(&fine, bound)),
+            [0.0, 3.0, 8.0, 12.0]
+        );
         // Schema -1 has bounds 1 and 4 only: those in (1, 4] count from 4 on.
         let rough = of(-1, 0, &[3, 6], 12);
-        assert_eq!([1.0, 2.0, 4.0].map(|bound| up_to(&rough, bound)), [3.0, 3.0, 12.0]);
+        assert_eq!(
+            [1.0, 2.0, 4.0].map(|bound| up_to(&rough, bound)),
+            [3.0, 3.0, 12.0]
+        );
     }
 
     #[test]
     fn gaps_zeros_and_custom_bounds_are_counted() {
         let mut histogram = of(0, 0, &[3], 10);
-        histogram.positive_spans.push(BucketSpan { offset: 1, length: 1 });
+        histogram.positive_spans.push(BucketSpan {
+            offset: 1,
+            length: 1,
+        });
         histogram.positive_deltas.push(1);
         histogram.zero_count = Some(ZeroCount::Whole(2));
-        assert_eq!([0.5, 1.0, 2.0, 4.0, f64::INFINITY].map(|bound| up_to(&histogram, bound)), [2.0, 5.0, 5.0, 9.0, 10.0]);
-        let custom = NativeHistogram { custom_values: vec![0.1, 0.5], ..of(CUSTOM_BOUNDS, 0, &[4, -1, -1], 9) };
-        assert_eq!(custom.cumulative(""), Ok(vec![(0.1, 4.0), (0.5, 7.0), (f64::INFINITY, 9.0)]));
+        assert_eq!(
+            [0.5, 1.0, 2.0, 4.0, f64::INFINITY].map(|bound| up_to(&histogram, bound)),
+            [2.0, 5.0, 5.0, 9.0, 10.0]
+        );
+        let custom = NativeHistogram {
+            custom_values: vec![0.1, 0.5],
+            ..of(CUSTOM_BOUNDS, 0, &[4, -1, -1], 9)
+        };
+        assert_eq!(
+            custom.cumulative(""),
+            Ok(vec![(0.1, 4.0), (0.5, 7.0), (f64::INFINITY, 9.0)])
+        );
     }
 
     #[test]
     fn rejects_inconsistent_histograms() {
-        let endless = NativeHistogram { positive_spans: vec![BucketSpan { offset: 0, length: u32::MAX }], ..of(0, 0, &[1], 1) };
-        let unsorted = NativeHistogram { custom_values: vec![0.5, 0.1], ..of(CUSTOM_BOUNDS, 0, &[1], 1) };
-        let without_spans = NativeHistogram { positive_spans: Vec::new(), ..of(0, 0, &[1], 1) };
-        for wrong in
-            [of(0, 0, &[3], 2), of(0, 0, &[1, -2], 9), of(9, 0, &[1], 1), of(0, 0, &[i64::MAX, 1], 1), endless, unsorted, without_spans]
-        {
+        let endless = NativeHistogram {
+            positive_spans: vec![BucketSpan {
+                offset: 0,
+                length: u32::MAX,
+            }],
+            ..of(0, 0, &[1], 1)
+        };
+        let unsorted = NativeHistogram {
+            custom_values: vec![0.5, 0.1],
+            ..of(CUSTOM_BOUNDS, 0, &[1], 1)
+        };
+        let without_spans = NativeHistogram {
+            positive_spans: Vec::new(),
+            ..of(0, 0, &[1], 1)
+        };
+        for wrong in [
+            of(0, 0, &[3], 2),
+            of(0, 0, &[1, -2], 9),
+            of(9, 0, &[1], 1),
+            of(0, 0, &[i64::MAX, 1], 1),
+            endless,
+            unsorted,
+            without_spans,
+        ] {
             assert_eq!(wrong.cumulative(""), Err(Inconsistent), "{wrong:?}");
         }
     }

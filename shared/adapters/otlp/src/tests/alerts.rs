@@ -12,15 +12,33 @@ struct Answer {
     body: String,
 }
 
-async fn send(gateway: &GatewayHandle, method: &str, path: &str, headers: &[(&str, &str)], body: Vec<u8>) -> Answer {
+async fn send(
+    gateway: &GatewayHandle,
+    method: &str,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: Vec<u8>,
+) -> Answer {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let mut request = client.request(method.parse().unwrap(), format!("http://{}{path}", gateway.http_addr)).body(body);
+    let mut request = client
+        .request(
+            method.parse().unwrap(),
+            format!("http://{}{path}", gateway.http_addr),
+        )
+        .body(body);
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
     let response = request.send().await.unwrap();
-    let retry_after = response.headers().get("retry-after").map(|value| value.to_str().unwrap().to_owned());
-    Answer { status: response.status().as_u16(), retry_after, body: response.text().await.unwrap() }
+    let retry_after = response
+        .headers()
+        .get("retry-after")
+        .map(|value| value.to_str().unwrap().to_owned());
+    Answer {
+        status: response.status().as_u16(),
+        retry_after,
+        body: response.text().await.unwrap(),
+    }
 }
 
 const TOKEN: (&str, &str) = ("authorization", "Bearer east-token");
@@ -28,30 +46,57 @@ const TOKEN: (&str, &str) = ("authorization", "Bearer east-token");
 /// Sends a message and returns the resulting log records.
 async fn records(path: &str, body: impl Into<Vec<u8>>) -> Vec<LogRecord> {
     let (gateway, bus) = gateway_on_bus().await;
-    let answer = send(&gateway, "POST", path, &[TOKEN, ("content-type", "application/json")], body.into()).await;
+    let answer = send(
+        &gateway,
+        "POST",
+        path,
+        &[TOKEN, ("content-type", "application/json")],
+        body.into(),
+    )
+    .await;
     assert_eq!(answer.status, 200, "{}", answer.body);
     let got = signals(&bus, "telemetry.east.>").await.into_iter();
-    got.map(|signal| if let Signal::Log(log) = signal { log } else { panic!("{signal:?}") }).collect()
+    got.map(|signal| {
+        if let Signal::Log(log) = signal {
+            log
+        } else {
+            panic!("{signal:?}")
+        }
+    })
+    .collect()
 }
 
 fn about(records: &[LogRecord]) -> Vec<String> {
-    records.iter().map(|record| record.resource.service.to_string()).collect()
+    records
+        .iter()
+        .map(|record| record.resource.service.to_string())
+        .collect()
 }
 
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 #[tokio::test(flavor = "multi_thread")]
 async fn parses_reported_cases() {
-    let cases =
-        std::path::PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA was set when this was compiled")).join("cases");
+    let cases = std::path::PathBuf::from(
+        std::env::var_os("PICKET_DATA").expect("PICKET_DATA was set when this was compiled"),
+    )
+    .join("cases");
     for (case, service) in [
         ("01-alert-about-a-nodes-disk", "east//Node/10.0.0.21"),
         ("02-alert-with-exported-labels", "east/alerts-c/checkout"),
         ("03-alert-with-null-annotations", "east/alerts-e/cart"),
         ("05-critical-alert-without-effect", "east/alerts-a/cart"),
     ] {
-        let got = records("/alertmanager", std::fs::read(cases.join(case).join("alert.json")).unwrap()).await;
+        let got = records(
+            "/alertmanager",
+            std::fs::read(cases.join(case).join("alert.json")).unwrap(),
+        )
+        .await;
         assert_eq!(about(&got), [service], "{case}");
-        assert_eq!((got[0].severity, got[0].attributes["alert.status"].as_str()), (21, "firing"), "{case}");
+        assert_eq!(
+            (got[0].severity, got[0].attributes["alert.status"].as_str()),
+            (21, "firing"),
+            "{case}"
+        );
     }
 }
 
@@ -75,13 +120,34 @@ async fn parses_alertmanager_group() {
     });
     let got = records("/alertmanager", message.to_string()).await;
     assert_eq!(about(&got), ["east/shop/cart", "east/shop/StatefulSet/db"]);
-    assert_eq!(got.iter().map(|record| record.severity).collect::<Vec<_>>(), [13, 9]);
+    assert_eq!(
+        got.iter().map(|record| record.severity).collect::<Vec<_>>(),
+        [13, 9]
+    );
     let of = |record: &LogRecord, name: &str| record.attributes.get(name).cloned();
-    assert_eq!(of(&got[0], "alert.expression").as_deref(), Some("sum by(pod) (kube_pod_status_ready) < 1"));
-    assert_eq!(of(&got[0], "alert.annotation.runbook_url").as_deref(), Some("https://runbooks.example/kubepodnotready"));
-    assert_eq!(of(&got[0], "alert.starts_at").as_deref(), Some("1699999800123"));
-    assert_eq!((of(&got[0], "alert.ends_at"), of(&got[1], "alert.ends_at").as_deref()), (None, Some("1699999920000")));
-    assert_eq!((of(&got[1], "alert.status").as_deref(), got[0].body.as_str()), (Some("resolved"), "Pod is not ready"));
+    assert_eq!(
+        of(&got[0], "alert.expression").as_deref(),
+        Some("sum by(pod) (kube_pod_status_ready) < 1")
+    );
+    assert_eq!(
+        of(&got[0], "alert.annotation.runbook_url").as_deref(),
+        Some("https://runbooks.example/kubepodnotready")
+    );
+    assert_eq!(
+        of(&got[0], "alert.starts_at").as_deref(),
+        Some("1699999800123")
+    );
+    assert_eq!(
+        (
+            of(&got[0], "alert.ends_at"),
+            of(&got[1], "alert.ends_at").as_deref()
+        ),
+        (None, Some("1699999920000"))
+    );
+    assert_eq!(
+        (of(&got[1], "alert.status").as_deref(), got[0].body.as_str()),
+        (Some("resolved"), "Pod is not ready")
+    );
     assert_eq!(got[0].at, EVENT0, "the time of its delivery");
 }
 
@@ -102,11 +168,30 @@ async fn parses_grafana_message() {
     });
     for path in ["/grafana", "/alertmanager"] {
         let got = records(path, message.to_string()).await;
-        assert_eq!(about(&got), ["east//Alert/High memory usage", "east/shop/cart"], "{path}");
-        assert_eq!((got[0].severity, got[1].severity), (17, 21), "the default severity, and one from the label `priority`");
+        assert_eq!(
+            about(&got),
+            ["east//Alert/High memory usage", "east/shop/cart"],
+            "{path}"
+        );
+        assert_eq!(
+            (got[0].severity, got[1].severity),
+            (17, 21),
+            "the default severity, and one from the label `priority`"
+        );
     }
     let (gateway, bus) = gateway_on_bus().await;
-    assert_eq!(send(&gateway, "PUT", "/grafana", &[TOKEN], message.to_string().into()).await.status, 200);
+    assert_eq!(
+        send(
+            &gateway,
+            "PUT",
+            "/grafana",
+            &[TOKEN],
+            message.to_string().into()
+        )
+        .await
+        .status,
+        200
+    );
     assert_eq!(signals(&bus, "telemetry.east.>").await.len(), 2);
 }
 
@@ -120,14 +205,26 @@ async fn accepts_null_missing_and_unknown_fields() {
             {"labels":null}]}"#,
     )
     .await;
-    let status: Vec<_> = got.iter().map(|record| record.attributes["alert.status"].as_str()).collect();
+    let status: Vec<_> = got
+        .iter()
+        .map(|record| record.attributes["alert.status"].as_str())
+        .collect();
     assert_eq!(
         (about(&got), status),
-        (vec!["east//cart".into(), "east//cart".into(), "east//".into()], vec!["firing", "resolved", "firing"])
+        (
+            vec!["east//cart".into(), "east//cart".into(), "east//".into()],
+            vec!["firing", "resolved", "firing"]
+        )
     );
     assert_eq!(got[0].attributes["alert.label.shard"], "7");
-    assert_ne!(got[0].attributes["alert.fingerprint"], got[1].attributes["alert.fingerprint"], "made of the labels");
-    for empty in [r#"{"version":"4","alerts":null}"#, r#"{"version":"4","alerts":[]}"#] {
+    assert_ne!(
+        got[0].attributes["alert.fingerprint"], got[1].attributes["alert.fingerprint"],
+        "made of the labels"
+    );
+    for empty in [
+        r#"{"version":"4","alerts":null}"#,
+        r#"{"version":"4","alerts":[]}"#,
+    ] {
         assert!(records("/alertmanager", empty).await.is_empty());
     }
 }
@@ -140,7 +237,10 @@ async fn a_refusal_names_the_cause() {
         ("{\"version\":\"4\",\n \"alerts\": [}", "line 2 column 13"),
         ("[]", "expected one message"),
         (r#"{"version":"4"}"#, "`alerts` is missing"),
-        (r#"{"version":"3","alerts":[]}"#, "version `3` is not supported"),
+        (
+            r#"{"version":"3","alerts":[]}"#,
+            "version `3` is not supported",
+        ),
         (r#"{"alerts":7}"#, "`alerts` is not a list"),
         (r#"{"alerts":[{},7]}"#, "alert 2 of the message"),
     ] {
@@ -149,15 +249,37 @@ async fn a_refusal_names_the_cause() {
         assert!(answer.body.contains(cause), "{body}: {}", answer.body);
     }
     let answer = send(&gateway, "POST", "/alertmanager", &[], "{}".into()).await;
-    assert!(answer.status == 401 && answer.body.contains("basic authentication"), "{}", answer.body);
+    assert!(
+        answer.status == 401 && answer.body.contains("basic authentication"),
+        "{}",
+        answer.body
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn busy_gateway_requests_retry() {
-    let busy = gateway(FailingIngestor(PortError::Full { what: "the bus".into(), retry_after_ms: 2_500 }), 1 << 20).await;
+    let busy = gateway(
+        FailingIngestor(PortError::Full {
+            what: "the bus".into(),
+            retry_after_ms: 2_500,
+        }),
+        1 << 20,
+    )
+    .await;
     for path in ["/alertmanager", "/grafana"] {
-        let answer = send(&busy, "POST", path, &[TOKEN], r#"{"alerts":[{"labels":{"alertname":"A"}}]}"#.into()).await;
-        assert_eq!((answer.status, answer.retry_after.as_deref()), (503, Some("3")), "{path}");
+        let answer = send(
+            &busy,
+            "POST",
+            path,
+            &[TOKEN],
+            r#"{"alerts":[{"labels":{"alertname":"A"}}]}"#.into(),
+        )
+        .await;
+        assert_eq!(
+            (answer.status, answer.retry_after.as_deref()),
+            (503, Some("3")),
+            "{path}"
+        );
     }
     assert_eq!(busy.rejections().of(Reason::Full), 2);
 }
@@ -166,9 +288,17 @@ async fn busy_gateway_requests_retry() {
 async fn accepts_other_text_encodings() {
     let text = r#"{"alerts":[{"labels":{"alertname":"Überlast","deployment":"cart"}}]}"#;
     let clean = records("/alertmanager", text).await;
-    let wide: Vec<u8> = "\u{feff}".encode_utf16().chain(text.encode_utf16()).flat_map(u16::to_le_bytes).collect();
+    let wide: Vec<u8> = "\u{feff}"
+        .encode_utf16()
+        .chain(text.encode_utf16())
+        .flat_map(u16::to_le_bytes)
+        .collect();
     let old_ends = text.replace(',', ",\r");
-    for body in [format!("\u{feff}{text}").into_bytes(), wide, old_ends.into_bytes()] {
+    for body in [
+        format!("\u{feff}{text}").into_bytes(),
+        wide,
+        old_ends.into_bytes(),
+    ] {
         assert_eq!(records("/alertmanager", body).await, clean);
     }
 }

@@ -14,9 +14,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Posts with these headers in addition to the client's defaults.
-async fn post(gateway: &GatewayHandle, path: &str, headers: &[(&str, &str)], body: impl Into<reqwest::Body>) -> (u16, String) {
+async fn post(
+    gateway: &GatewayHandle,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: impl Into<reqwest::Body>,
+) -> (u16, String) {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let mut request = client.post(format!("http://{}{path}", gateway.http_addr)).body(body);
+    let mut request = client
+        .post(format!("http://{}{path}", gateway.http_addr))
+        .body(body);
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
@@ -26,12 +33,23 @@ async fn post(gateway: &GatewayHandle, path: &str, headers: &[(&str, &str)], bod
 
 const TOKEN: (&str, &str) = ("authorization", "Bearer east-token");
 
-async fn events(path: &str, headers: &[(&str, &str)], body: impl Into<reqwest::Body>) -> Vec<SecurityEvent> {
+async fn events(
+    path: &str,
+    headers: &[(&str, &str)],
+    body: impl Into<reqwest::Body>,
+) -> Vec<SecurityEvent> {
     let (gateway, bus) = gateway_on_bus().await;
     let (status, answer) = post(&gateway, path, headers, body).await;
     assert_eq!(status, 200, "{answer}");
     let got = signals(&bus, "telemetry.east.*.events").await.into_iter();
-    got.map(|signal| if let Signal::Event(event) = signal { event } else { panic!("{signal:?}") }).collect()
+    got.map(|signal| {
+        if let Signal::Event(event) = signal {
+            event
+        } else {
+            panic!("{signal:?}")
+        }
+    })
+    .collect()
 }
 
 fn event() -> Value {
@@ -48,15 +66,36 @@ fn event() -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_any_content_type_and_priority() {
-    for priority in ["Emergency", "Alert", "Critical", "Error", "Warning", "Notice", "Informational", "Debug"] {
+    for priority in [
+        "Emergency",
+        "Alert",
+        "Critical",
+        "Error",
+        "Warning",
+        "Notice",
+        "Informational",
+        "Debug",
+    ] {
         let mut sent = event();
         sent["priority"] = priority.into();
         // The content types of newer Falco, older Falco, and libcurl's default.
-        for content_type in [Some("application/json"), Some("text/plain"), Some("application/x-www-form-urlencoded"), None] {
-            let headers: Vec<_> = [TOKEN].into_iter().chain(content_type.map(|name| ("content-type", name))).collect();
+        for content_type in [
+            Some("application/json"),
+            Some("text/plain"),
+            Some("application/x-www-form-urlencoded"),
+            None,
+        ] {
+            let headers: Vec<_> = [TOKEN]
+                .into_iter()
+                .chain(content_type.map(|name| ("content-type", name)))
+                .collect();
             let got = events("/falco", &headers, sent.to_string()).await;
             assert_eq!(
-                (got.len(), got[0].priority.as_str(), got[0].resource.service.to_string().as_str()),
+                (
+                    got.len(),
+                    got[0].priority.as_str(),
+                    got[0].resource.service.to_string().as_str()
+                ),
                 (1, priority, "east/shop/cart")
             );
             assert_eq!(got[0].resource.attributes["container.id"], "4c79f2d1ee3b");
@@ -66,30 +105,87 @@ async fn accepts_any_content_type_and_priority() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn text_output_is_read_line_by_line() {
-    let body = "13:53:31.726060287: Warning Sensitive file opened for reading (user=root container=4c79f2d1ee3b k8s.ns=shop k8s.pod=db-0)\n\
-                13:53:32.000000001: Notice A shell was spawned | k8s_ns_name=shop k8s_pod_name=cart-7d4b9c6f5-x2x9k\n";
+    let body = "13:53:31.726060287: Warning Sensitive file opened for reading (user=root \
+                container=4c79f2d1ee3b k8s.ns=shop k8s.pod=db-0)\n13:53:32.000000001: Notice A \
+                shell was spawned | k8s_ns_name=shop k8s_pod_name=cart-7d4b9c6f5-x2x9k\n";
     let got = events("/falco", &[TOKEN, ("content-type", "text/plain")], body).await;
-    let said: Vec<_> = got.iter().map(|e| (e.rule.as_str(), e.priority.as_str(), e.resource.service.name.as_str())).collect();
-    assert_eq!(said, [("Sensitive file opened for reading", "Warning", "StatefulSet/db"), ("A shell was spawned", "Notice", "cart")]);
+    let said: Vec<_> = got
+        .iter()
+        .map(|e| {
+            (
+                e.rule.as_str(),
+                e.priority.as_str(),
+                e.resource.service.name.as_str(),
+            )
+        })
+        .collect();
+    assert_eq!(
+        said,
+        [
+            (
+                "Sensitive file opened for reading",
+                "Warning",
+                "StatefulSet/db"
+            ),
+            ("A shell was spawned", "Notice", "cart")
+        ]
+    );
     assert!(got[0].at >= EVENT0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_token_as_basic_auth_password() {
     let (gateway, _bus) = gateway_on_bus().await;
-    for (pair, status) in [("falco:east-token", 200), (":east-token", 200), ("east-token:", 401), ("falco:wrong", 401), ("east-token", 401)]
-    {
+    for (pair, status) in [
+        ("falco:east-token", 200),
+        (":east-token", 200),
+        ("east-token:", 401),
+        ("falco:wrong", 401),
+        ("east-token", 401),
+    ] {
         let value = format!("Basic {}", STANDARD.encode(pair));
-        assert_eq!(post(&gateway, "/falco", &[("authorization", &value)], event().to_string()).await.0, status, "{pair}");
+        assert_eq!(
+            post(
+                &gateway,
+                "/falco",
+                &[("authorization", &value)],
+                event().to_string()
+            )
+            .await
+            .0,
+            status,
+            "{pair}"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ignores_byte_order_mark_in_token() {
-    let grant = TokenGrant { cluster: "east".into(), replay: false };
-    let config = GatewayConfig::local(BTreeMap::from([("\u{feff}0123456789abcdef".to_owned(), grant)]), RunClock::new(EVENT0, 1.0));
-    let gateway = serve(config, Arc::new(BusIngestor::new(Arc::new(InMemoryBus::default()), 4))).await.unwrap();
-    assert_eq!(post(&gateway, "/falco", &[("authorization", "Bearer 0123456789abcdef")], event().to_string()).await.0, 200);
+    let grant = TokenGrant {
+        cluster: "east".into(),
+        replay: false,
+    };
+    let config = GatewayConfig::local(
+        BTreeMap::from([("\u{feff}0123456789abcdef".to_owned(), grant)]),
+        RunClock::new(EVENT0, 1.0),
+    );
+    let gateway = serve(
+        config,
+        Arc::new(BusIngestor::new(Arc::new(InMemoryBus::default()), 4)),
+    )
+    .await
+    .unwrap();
+    assert_eq!(
+        post(
+            &gateway,
+            "/falco",
+            &[("authorization", "Bearer 0123456789abcdef")],
+            event().to_string()
+        )
+        .await
+        .0,
+        200
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,8 +201,14 @@ async fn extracts_events_from_collector_logs() {
         pair("rule", string("Terminal shell in container")),
         pair("priority", string("Notice")),
         pair("time", string("2024-02-29T12:00:00.123456789Z")),
-        pair("output", string("12:00:00.123456789: Notice A shell was spawned")),
-        pair("tags", json!({ "arrayValue": { "values": [string("shell"), string("mitre_execution")] } })),
+        pair(
+            "output",
+            string("12:00:00.123456789: Notice A shell was spawned"),
+        ),
+        pair(
+            "tags",
+            json!({ "arrayValue": { "values": [string("shell"), string("mitre_execution")] } }),
+        ),
         pair(
             "output_fields",
             json!({ "kvlistValue": { "values": [pair("k8s.ns.name", string("shop")), pair("k8s.pod.name", string("cart-7d4b9c6f5-x2x9k"))] } }),
@@ -118,21 +220,47 @@ async fn extracts_events_from_collector_logs() {
         json!({ "body": { "kvlistValue": { "values": parsed } } }),
         json!({ "body": string("12:00:00.123456789: Notice Terminal shell in container (k8s.ns=shop k8s.pod=cart-7d4b9c6f5-x2x9k)") }),
     ] {
-        let is_line = record["body"]["stringValue"].as_str().is_some_and(|line| line.starts_with("12:"));
-        let got = events("/v1/logs", &[TOKEN, ("content-type", "application/json")], logs(record.clone())).await;
-        let [event] = &got[..] else { panic!("{record}: {got:?}") };
+        let is_line = record["body"]["stringValue"]
+            .as_str()
+            .is_some_and(|line| line.starts_with("12:"));
+        let got = events(
+            "/v1/logs",
+            &[TOKEN, ("content-type", "application/json")],
+            logs(record.clone()),
+        )
+        .await;
+        let [event] = &got[..] else {
+            panic!("{record}: {got:?}")
+        };
         assert_eq!(
-            (event.resource.service.to_string().as_str(), event.rule.as_str()),
+            (
+                event.resource.service.to_string().as_str(),
+                event.rule.as_str()
+            ),
             ("east/shop/cart", "Terminal shell in container"),
             "{record}"
         );
-        assert!(is_line || (event.at == Timestamp(1_709_208_000_123) && event.fields["tags"].contains("mitre_execution")), "{event:?}");
-    }
-    for line in
-        ["a rule has a priority and an output", r#"{"rule":1}"#, "12:00:00: Error in a log", r#"{"rule":"","priority":"x","output":""}"#]
-    {
         assert!(
-            events("/v1/logs", &[TOKEN, ("content-type", "application/json")], logs(json!({ "body": string(line) }))).await.is_empty(),
+            is_line
+                || (event.at == Timestamp(1_709_208_000_123)
+                    && event.fields["tags"].contains("mitre_execution")),
+            "{event:?}"
+        );
+    }
+    for line in [
+        "a rule has a priority and an output",
+        r#"{"rule":1}"#,
+        "12:00:00: Error in a log",
+        r#"{"rule":"","priority":"x","output":""}"#,
+    ] {
+        assert!(
+            events(
+                "/v1/logs",
+                &[TOKEN, ("content-type", "application/json")],
+                logs(json!({ "body": string(line) }))
+            )
+            .await
+            .is_empty(),
             "{line}"
         );
     }
@@ -142,9 +270,22 @@ async fn extracts_events_from_collector_logs() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 #[tokio::test(flavor = "multi_thread")]
 async fn ignores_null_tags() {
-    let data = std::path::PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA was set when this was compiled"));
-    let got = events("/falco", &[TOKEN], std::fs::read(data.join("cases/24-falco-event-with-null-tags/event.json")).unwrap()).await;
-    assert_eq!((got[0].resource.service.to_string().as_str(), got[0].fields.get("tags")), ("east/falco-a/cart", None));
+    let data = std::path::PathBuf::from(
+        std::env::var_os("PICKET_DATA").expect("PICKET_DATA was set when this was compiled"),
+    );
+    let got = events(
+        "/falco",
+        &[TOKEN],
+        std::fs::read(data.join("cases/24-falco-event-with-null-tags/event.json")).unwrap(),
+    )
+    .await;
+    assert_eq!(
+        (
+            got[0].resource.service.to_string().as_str(),
+            got[0].fields.get("tags")
+        ),
+        ("east/falco-a/cart", None)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -158,6 +299,9 @@ async fn a_refusal_names_the_cause() {
         (r#"{"rule":"r","time":"soon"}"#, "`time` is `soon`"),
     ] {
         let (status, answer) = post(&gateway, "/falco", &[TOKEN], body).await;
-        assert!(status == 400 && answer.contains(cause), "{body}: {status} {answer}");
+        assert!(
+            status == 400 && answer.contains(cause),
+            "{body}: {status} {answer}"
+        );
     }
 }

@@ -12,12 +12,18 @@ use tonic::transport::Channel;
 use tonic::{Code, Request};
 
 async fn channel(gateway: &GatewayHandle) -> Channel {
-    Channel::from_shared(format!("http://{}", gateway.grpc_addr)).unwrap().connect().await.unwrap()
+    Channel::from_shared(format!("http://{}", gateway.grpc_addr))
+        .unwrap()
+        .connect()
+        .await
+        .unwrap()
 }
 
 fn with_token<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
-    request.metadata_mut().insert("authorization", "Bearer east-token".parse().unwrap());
+    request
+        .metadata_mut()
+        .insert("authorization", "Bearer east-token".parse().unwrap());
     request
 }
 
@@ -25,12 +31,31 @@ fn with_token<T>(message: T) -> Request<T> {
 async fn all_three_services_take_plain_and_gzip() {
     let (gateway, bus) = gateway_on_bus().await;
     let channel = channel(&gateway).await;
-    let answer = MetricsServiceClient::new(channel.clone()).export(with_token(one_gauge())).await.unwrap().into_inner();
+    let answer = MetricsServiceClient::new(channel.clone())
+        .export(with_token(one_gauge()))
+        .await
+        .unwrap()
+        .into_inner();
     assert_eq!(answer.partial_success, None);
-    TraceServiceClient::new(channel.clone()).send_compressed(Gzip).accept_compressed(Gzip).export(with_token(one_span())).await.unwrap();
-    LogsServiceClient::new(channel).send_compressed(Gzip).export(with_token(one_log())).await.unwrap();
+    TraceServiceClient::new(channel.clone())
+        .send_compressed(Gzip)
+        .accept_compressed(Gzip)
+        .export(with_token(one_span()))
+        .await
+        .unwrap();
+    LogsServiceClient::new(channel)
+        .send_compressed(Gzip)
+        .export(with_token(one_log()))
+        .await
+        .unwrap();
     let got = signals(&bus, "telemetry.east.shop.>").await;
-    assert!(matches!(got.as_slice(), [Signal::Metric(_), Signal::Span(_), Signal::Log(_)]), "{got:?}");
+    assert!(
+        matches!(
+            got.as_slice(),
+            [Signal::Metric(_), Signal::Span(_), Signal::Log(_)]
+        ),
+        "{got:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -38,19 +63,44 @@ async fn each_fault_has_its_status_and_is_counted() {
     let (gateway, bus) = gateway_on_bus().await;
     let channel = channel(&gateway).await;
     let mut client = MetricsServiceClient::new(channel.clone());
-    assert_eq!(client.export(one_gauge()).await.unwrap_err().code(), Code::Unauthenticated);
-    let wide = metrics(vec![gauge("x", (0..60_000).map(|n| number(f64::from(n), &[])).collect())]);
+    assert_eq!(
+        client.export(one_gauge()).await.unwrap_err().code(),
+        Code::Unauthenticated
+    );
+    let wide = metrics(vec![gauge(
+        "x",
+        (0..60_000).map(|n| number(f64::from(n), &[])).collect(),
+    )]);
     let too_large = client.export(with_token(wide.clone())).await.unwrap_err();
     assert_eq!(too_large.code(), Code::ResourceExhausted, "{too_large}");
-    assert!(too_large.details().is_empty(), "exporters send it again only with RetryInfo");
-    let packed = MetricsServiceClient::new(channel.clone()).send_compressed(Gzip).export(with_token(wide)).await.unwrap_err();
+    assert!(
+        too_large.details().is_empty(),
+        "exporters send it again only with RetryInfo"
+    );
+    let packed = MetricsServiceClient::new(channel.clone())
+        .send_compressed(Gzip)
+        .export(with_token(wide))
+        .await
+        .unwrap_err();
     assert_eq!(packed.code(), Code::ResourceExhausted, "{packed}");
     assert_eq!(malformed(&gateway).await, Code::InvalidArgument);
     let counters = gateway.counters();
-    assert_eq!((counters["unauthenticated"], counters["too_large"], counters["malformed"]), (1, 2, 1), "{counters:?}");
+    assert_eq!(
+        (
+            counters["unauthenticated"],
+            counters["too_large"],
+            counters["malformed"]
+        ),
+        (1, 2, 1),
+        "{counters:?}"
+    );
     assert!(signals(&bus, "telemetry.>").await.is_empty());
     client.export(with_token(one_gauge())).await.unwrap();
-    assert_eq!(signals(&bus, "telemetry.east.>").await.len(), 1, "nothing else is lost");
+    assert_eq!(
+        signals(&bus, "telemetry.east.>").await.len(),
+        1,
+        "nothing else is lost"
+    );
 }
 
 /// Sends a message that is not a metrics request.
@@ -60,15 +110,34 @@ async fn malformed(gateway: &GatewayHandle) -> Code {
 
 /// Sends a message with the given compression flag and encoding, without a gRPC client.
 async fn framed(gateway: &GatewayHandle, flag: u8, encoding: &str, message: &[u8]) -> Code {
-    let client = reqwest::Client::builder().no_proxy().http2_prior_knowledge().build().unwrap();
-    let url = format!("http://{}/opentelemetry.proto.collector.metrics.v1.MetricsService/Export", gateway.grpc_addr);
-    let request = client.post(url).header("content-type", "application/grpc").header("te", "trailers").bearer_auth("east-token");
+    let client = reqwest::Client::builder()
+        .no_proxy()
+        .http2_prior_knowledge()
+        .build()
+        .unwrap();
+    let url = format!(
+        "http://{}/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",
+        gateway.grpc_addr
+    );
+    let request = client
+        .post(url)
+        .header("content-type", "application/grpc")
+        .header("te", "trailers")
+        .bearer_auth("east-token");
     let mut body = vec![flag];
     body.extend(u32::try_from(message.len()).unwrap().to_be_bytes());
     body.extend(message);
-    let response = request.header("grpc-encoding", encoding).body(body).send().await.unwrap();
+    let response = request
+        .header("grpc-encoding", encoding)
+        .body(body)
+        .send()
+        .await
+        .unwrap();
     // The headers contain the status only after an error. Otherwise the status follows the message.
-    response.headers().get("grpc-status").map_or(Code::Ok, |code| Code::from_bytes(code.as_bytes()))
+    response
+        .headers()
+        .get("grpc-status")
+        .map_or(Code::Ok, |code| Code::from_bytes(code.as_bytes()))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -84,23 +153,48 @@ async fn decompresses_according_to_frame_flag() {
         (1, "zstd", &plain, Code::InvalidArgument),
         (1, "snappy", &plain, Code::Unimplemented),
     ] {
-        assert_eq!(framed(&gateway, flag, encoding, message).await, code, "{flag} {encoding}");
+        assert_eq!(
+            framed(&gateway, flag, encoding, message).await,
+            code,
+            "{flag} {encoding}"
+        );
     }
-    assert_eq!(signals(&bus, "telemetry.east.>").await.len(), 1, "the same message twice");
+    assert_eq!(
+        signals(&bus, "telemetry.east.>").await.len(),
+        1,
+        "the same message twice"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn partial_success_counts_rejected_points() {
     let (gateway, _bus) = gateway_on_bus().await;
-    let sent = metrics(vec![gauge("x", vec![number(1.0, &[]), number(f64::NAN, &[])])]);
-    let answer = MetricsServiceClient::new(channel(&gateway).await).export(with_token(sent)).await.unwrap().into_inner();
+    let sent = metrics(vec![gauge(
+        "x",
+        vec![number(1.0, &[]), number(f64::NAN, &[])],
+    )]);
+    let answer = MetricsServiceClient::new(channel(&gateway).await)
+        .export(with_token(sent))
+        .await
+        .unwrap()
+        .into_inner();
     assert_eq!(answer.partial_success.unwrap().rejected_data_points, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_pipeline_is_unavailable_with_a_delay() {
-    let gateway = gateway(FailingIngestor(PortError::Full { what: "the bus".into(), retry_after_ms: 2_500 }), 1 << 20).await;
-    let status = MetricsServiceClient::new(channel(&gateway).await).export(with_token(one_gauge())).await.unwrap_err();
+    let gateway = gateway(
+        FailingIngestor(PortError::Full {
+            what: "the bus".into(),
+            retry_after_ms: 2_500,
+        }),
+        1 << 20,
+    )
+    .await;
+    let status = MetricsServiceClient::new(channel(&gateway).await)
+        .export(with_token(one_gauge()))
+        .await
+        .unwrap_err();
     assert_eq!(status.code(), Code::Unavailable);
     assert_eq!(status.metadata().get("retry-after").unwrap(), "3");
     let details = String::from_utf8_lossy(status.details()).into_owned();

@@ -14,32 +14,79 @@ use std::time::{Duration, Instant};
 
 /// Creates a series from labels (`NAME=VALUE …`) and samples (seconds, value).
 fn series(labels: &str, samples: &[(i64, f64)]) -> TimeSeries {
-    let labels = labels.split_whitespace().map(|label| label.split_once('=').unwrap());
+    let labels = labels
+        .split_whitespace()
+        .map(|label| label.split_once('=').unwrap());
     TimeSeries {
-        labels: labels.map(|(name, value)| Label { name: name.into(), value: value.into() }).collect(),
-        samples: samples.iter().map(|(at_s, value)| Sample { value: *value, timestamp: at_s * 1_000 }).collect(),
+        labels: labels
+            .map(|(name, value)| Label {
+                name: name.into(),
+                value: value.into(),
+            })
+            .collect(),
+        samples: samples
+            .iter()
+            .map(|(at_s, value)| Sample {
+                value: *value,
+                timestamp: at_s * 1_000,
+            })
+            .collect(),
         histograms: Vec::new(),
     }
 }
 
 fn packed(timeseries: Vec<TimeSeries>) -> Vec<u8> {
-    snap::raw::Encoder::new().compress_vec(&WriteRequest { timeseries, of_version_2: Vec::new() }.encode_to_vec()).unwrap()
+    snap::raw::Encoder::new()
+        .compress_vec(
+            &WriteRequest {
+                timeseries,
+                of_version_2: Vec::new(),
+            }
+            .encode_to_vec(),
+        )
+        .unwrap()
 }
 
-pub async fn ask(gateway: &GatewayHandle, headers: &[(&str, &str)], body: Vec<u8>) -> reqwest::Response {
+pub async fn ask(
+    gateway: &GatewayHandle,
+    headers: &[(&str, &str)],
+    body: Vec<u8>,
+) -> reqwest::Response {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let mut request = client.post(format!("http://{}/api/v1/write", gateway.http_addr)).timeout(Duration::from_secs(20)).body(body);
+    let mut request = client
+        .post(format!("http://{}/api/v1/write", gateway.http_addr))
+        .timeout(Duration::from_secs(20))
+        .body(body);
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
     request.send().await.unwrap()
 }
 
-/// Sends a request. Returns the status, the first line of the answer, and whether the answer has a `Retry-After` header.
-async fn send(gateway: &GatewayHandle, headers: &[(&str, &str)], body: Vec<u8>) -> (u16, String, bool) {
+/// Sends a request. Returns the status, the first line of the answer, and whether the answer has a
+/// `Retry-After` header.
+async fn send(
+    gateway: &GatewayHandle,
+    headers: &[(&str, &str)],
+    body: Vec<u8>,
+) -> (u16, String, bool) {
     let response = ask(gateway, headers, body).await;
-    let (status, retry) = (response.status().as_u16(), response.headers().contains_key("retry-after"));
-    (status, response.text().await.unwrap().lines().next().unwrap_or_default().to_owned(), retry)
+    let (status, retry) = (
+        response.status().as_u16(),
+        response.headers().contains_key("retry-after"),
+    );
+    (
+        status,
+        response
+            .text()
+            .await
+            .unwrap()
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .to_owned(),
+        retry,
+    )
 }
 
 pub const PROMETHEUS: [(&str, &str); 4] = [
@@ -50,7 +97,9 @@ pub const PROMETHEUS: [(&str, &str); 4] = [
 ];
 
 pub fn point(signal: &Signal) -> &MetricPoint {
-    let Signal::Metric(point) = signal else { panic!("{signal:?}") };
+    let Signal::Metric(point) = signal else {
+        panic!("{signal:?}")
+    };
     point
 }
 
@@ -58,32 +107,69 @@ pub fn point(signal: &Signal) -> &MetricPoint {
 async fn samples_reach_the_bus_as_they_were_scraped() {
     let (gateway, bus) = gateway_on_bus().await;
     let body = packed(vec![
-        // The samples are old, like those of a Prometheus server that was disconnected and catches up.
+        // The samples are old, like those of a Prometheus server that was disconnected and catches
+        // up.
         series(
-            "__name__=kube_deployment_spec_replicas namespace=monitoring exported_namespace=shop deployment=cart",
+            "__name__=kube_deployment_spec_replicas namespace=monitoring exported_namespace=shop \
+             deployment=cart",
             &[(5, 2.0), (35, 3.0)],
         ),
         series("__name__=up namespace=shop cluster=west", &[(5, f64::NAN)]),
     ]);
-    assert_eq!(send(&gateway, &PROMETHEUS, body).await, (204, String::new(), false));
+    assert_eq!(
+        send(&gateway, &PROMETHEUS, body).await,
+        (204, String::new(), false)
+    );
     let got = signals(&bus, "telemetry.east.shop.metrics").await;
-    let values: Vec<_> = got.iter().map(|signal| (point(signal).at, point(signal).value.clone())).collect();
-    assert_eq!(values, [(Timestamp(5_000), MetricValue::Gauge { value: 2.0 }), (Timestamp(35_000), MetricValue::Gauge { value: 3.0 })]);
+    let values: Vec<_> = got
+        .iter()
+        .map(|signal| (point(signal).at, point(signal).value.clone()))
+        .collect();
+    assert_eq!(
+        values,
+        [
+            (Timestamp(5_000), MetricValue::Gauge { value: 2.0 }),
+            (Timestamp(35_000), MetricValue::Gauge { value: 3.0 })
+        ]
+    );
     let first = point(&got[0]);
-    assert_eq!((first.name.as_str(), first.attributes["deployment"].as_str()), ("kube_deployment_spec_replicas", "cart"));
+    assert_eq!(
+        (first.name.as_str(), first.attributes["deployment"].as_str()),
+        ("kube_deployment_spec_replicas", "cart")
+    );
     assert_eq!(first.attributes["exported_namespace"], "shop");
-    assert_eq!(batches(&bus, "telemetry.>").await.len(), 1, "a stale marker is no measurement");
+    assert_eq!(
+        batches(&bus, "telemetry.>").await.len(),
+        1,
+        "a stale marker is no measurement"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_and_counts_invalid_requests() {
     let (gateway, bus) = gateway_on_bus().await;
     let good = packed(vec![series("__name__=up", &[(5, 1.0)])]);
-    let with = |name: &str, value: &'static str| PROMETHEUS.map(|(known, usual)| (known, if known == name { value } else { usual }));
-    let too_long = snap::raw::Encoder::new().compress_vec(&vec![0; 2 << 20]).unwrap();
+    let with = |name: &str, value: &'static str| {
+        PROMETHEUS.map(|(known, usual)| (known, if known == name { value } else { usual }))
+    };
+    let too_long = snap::raw::Encoder::new()
+        .compress_vec(&vec![0; 2 << 20])
+        .unwrap();
     for (headers, body, status, why, reason) in [
-        (with("authorization", "Bearer wrong"), good.clone(), 401, "token of your cluster", Reason::Unauthenticated),
-        (PROMETHEUS, b"no snappy".to_vec(), 400, "snappy", Reason::Malformed),
+        (
+            with("authorization", "Bearer wrong"),
+            good.clone(),
+            401,
+            "token of your cluster",
+            Reason::Unauthenticated,
+        ),
+        (
+            PROMETHEUS,
+            b"no snappy".to_vec(),
+            400,
+            "snappy",
+            Reason::Malformed,
+        ),
         (
             PROMETHEUS,
             snap::raw::Encoder::new().compress_vec(b"\xff\xff").unwrap(),
@@ -92,9 +178,18 @@ async fn reports_and_counts_invalid_requests() {
             Reason::Malformed,
         ),
         (PROMETHEUS, too_long, 413, "bytes", Reason::TooLarge),
-        (with("content-encoding", "zstd"), good.clone(), 415, "zstd", Reason::UnsupportedEncoding),
         (
-            with("content-type", "application/x-protobuf;proto=io.prometheus.write.v3.Request"),
+            with("content-encoding", "zstd"),
+            good.clone(),
+            415,
+            "zstd",
+            Reason::UnsupportedEncoding,
+        ),
+        (
+            with(
+                "content-type",
+                "application/x-protobuf;proto=io.prometheus.write.v3.Request",
+            ),
             good.clone(),
             415,
             "io.prometheus.write.v2.Request",
@@ -107,17 +202,42 @@ async fn reports_and_counts_invalid_requests() {
         assert_eq!(gateway.rejections().of(reason), before + 1, "{reason:?}");
     }
     assert!(batches(&bus, "telemetry.>").await.is_empty());
-    let nameless = packed(vec![series("job=x", &[(5, 1.0)]), series("__name__=up", &[(5, 1.0)])]);
+    let nameless = packed(vec![
+        series("job=x", &[(5, 1.0)]),
+        series("__name__=up", &[(5, 1.0)]),
+    ]);
     let (status, said, _) = send(&gateway, &PROMETHEUS, nameless).await;
-    assert_eq!((status, said.as_str()), (400, "1 series have no label __name__"));
-    assert_eq!(signals(&bus, "telemetry.>").await.len(), 1, "the others are taken");
+    assert_eq!(
+        (status, said.as_str()),
+        (400, "1 series have no label __name__")
+    );
+    assert_eq!(
+        signals(&bus, "telemetry.>").await.len(),
+        1,
+        "the others are taken"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_gateway_requests_retry() {
-    let full = gateway(FailingIngestor(PortError::Full { what: "the bus".into(), retry_after_ms: 2_500 }), 1 << 20).await;
-    let (status, said, retry) = send(&full, &PROMETHEUS, packed(vec![series("__name__=up", &[(5, 1.0)])])).await;
-    assert!(status == 503 && said.contains("the bus") && retry, "{status} {said}");
+    let full = gateway(
+        FailingIngestor(PortError::Full {
+            what: "the bus".into(),
+            retry_after_ms: 2_500,
+        }),
+        1 << 20,
+    )
+    .await;
+    let (status, said, retry) = send(
+        &full,
+        &PROMETHEUS,
+        packed(vec![series("__name__=up", &[(5, 1.0)])]),
+    )
+    .await;
+    assert!(
+        status == 503 && said.contains("the bus") && retry,
+        "{status} {said}"
+    );
 }
 
 const EXPORTER: ServerProgram = ServerProgram {
@@ -134,20 +254,40 @@ const SENDER: ServerProgram = ServerProgram {
     ports: 1,
     arguments: |_, ports| {
         let listen = format!("--web.listen-address=127.0.0.1:{}", ports[0]);
-        ["--config.file=settings", "--storage.tsdb.path=data", &listen].map(str::to_owned).to_vec()
+        [
+            "--config.file=settings",
+            "--storage.tsdb.path=data",
+            &listen,
+        ]
+        .map(str::to_owned)
+        .to_vec()
     },
 };
 
 async fn answers(address: String) -> bool {
-    let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(2)).build().unwrap();
-    client.get(address).send().await.is_ok_and(|response| response.status().is_success())
+    let client = reqwest::Client::builder()
+        .no_proxy()
+        .timeout(Duration::from_secs(2))
+        .build()
+        .unwrap();
+    client
+        .get(address)
+        .send()
+        .await
+        .is_ok_and(|response| response.status().is_success())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(has_prometheus), ignore = "Debian's package `prometheus` is not installed")]
+#[cfg_attr(
+    not(has_prometheus),
+    ignore = "Debian's package `prometheus` is not installed"
+)]
 async fn receives_node_disks_from_real_prometheus() {
     let (gateway, bus) = gateway_on_bus().await;
-    let exporter = ServerChild::start(&EXPORTER, &[], async |ports: &[u16]| answers(format!("http://127.0.0.1:{}/", ports[0])).await).await;
+    let exporter = ServerChild::start(&EXPORTER, &[], async |ports: &[u16]| {
+        answers(format!("http://127.0.0.1:{}/", ports[0])).await
+    })
+    .await;
     // Uses the same keys and the same regular expression as the configuration that Picket prints.
     let settings = format!(
         "global: {{scrape_interval: 1s, external_labels: {{prometheus_replica: a}}}}\n\
@@ -159,21 +299,31 @@ async fn receives_node_disks_from_real_prometheus() {
         series_read().join("|")
     );
     let files = [("settings", settings.as_str())];
-    let _sender =
-        ServerChild::start(&SENDER, &files, async |ports: &[u16]| answers(format!("http://127.0.0.1:{}/-/ready", ports[0])).await).await;
+    let _sender = ServerChild::start(&SENDER, &files, async |ports: &[u16]| {
+        answers(format!("http://127.0.0.1:{}/-/ready", ports[0])).await
+    })
+    .await;
     let mut exporters = Exporters::default();
     let mut disks = BTreeSet::new();
     let end = Instant::now() + Duration::from_secs(60);
     let mut beat = tokio::time::interval(Duration::from_millis(200));
     // Waits for both measures, with more than one scrape each.
     while disks.len() < 4 {
-        assert!(Instant::now() < end, "only these came: {disks:?}; {:?}", gateway.counters());
+        assert!(
+            Instant::now() < end,
+            "only these came: {disks:?}; {:?}",
+            gateway.counters()
+        );
         beat.tick().await;
         for signal in signals(&bus, "telemetry.east.>").await {
-            assert!(series_read().contains(&point(&signal).name.as_str()), "{signal:?} is not read");
+            assert!(
+                series_read().contains(&point(&signal).name.as_str()),
+                "{signal:?} is not read"
+            );
             let told = exporters.read(&signal).unwrap().into_iter();
             disks.extend(
-                told.map(|point| (point.resource.service.name, point.name, point.at)).filter(|(name, ..)| name.starts_with("Node/")),
+                told.map(|point| (point.resource.service.name, point.name, point.at))
+                    .filter(|(name, ..)| name.starts_with("Node/")),
             );
         }
     }

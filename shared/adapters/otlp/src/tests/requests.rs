@@ -8,24 +8,41 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use opentelemetry_proto::tonic::metrics::v1::number_data_point::Value as Number;
-use opentelemetry_proto::tonic::metrics::v1::{Gauge, Metric, NumberDataPoint, ResourceMetrics, ScopeMetrics, Sum};
+use opentelemetry_proto::tonic::metrics::v1::{
+    Gauge, Metric, NumberDataPoint, ResourceMetrics, ScopeMetrics, Sum,
+};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
 
 pub const AT_NANOS: u64 = 1_700_000_005_000_000_000;
 
 pub fn text(value: &str) -> AnyValue {
-    AnyValue { value: Some(Value::StringValue(value.into())) }
+    AnyValue {
+        value: Some(Value::StringValue(value.into())),
+    }
 }
 
 pub fn pairs(of: &[(&str, &str)]) -> Vec<KeyValue> {
-    of.iter().map(|(key, value)| KeyValue { key: (*key).into(), value: Some(text(value)), ..KeyValue::default() }).collect()
+    of.iter()
+        .map(|(key, value)| KeyValue {
+            key: (*key).into(),
+            value: Some(text(value)),
+            ..KeyValue::default()
+        })
+        .collect()
 }
 
 pub fn resource(extra: &[(&str, &str)]) -> Option<Resource> {
-    let mut attributes = pairs(&[("service.name", "cart"), ("k8s.namespace.name", "shop"), ("k8s.pod.name", "cart-1")]);
+    let mut attributes = pairs(&[
+        ("service.name", "cart"),
+        ("k8s.namespace.name", "shop"),
+        ("k8s.pod.name", "cart-1"),
+    ]);
     attributes.extend(pairs(extra));
-    Some(Resource { attributes, ..Resource::default() })
+    Some(Resource {
+        attributes,
+        ..Resource::default()
+    })
 }
 
 pub fn number(value: f64, attributes: &[(&str, &str)]) -> NumberDataPoint {
@@ -38,21 +55,45 @@ pub fn number(value: f64, attributes: &[(&str, &str)]) -> NumberDataPoint {
 }
 
 pub fn metric(name: &str, data: Data) -> Metric {
-    Metric { name: name.into(), unit: "1".into(), data: Some(data), ..Metric::default() }
+    Metric {
+        name: name.into(),
+        unit: "1".into(),
+        data: Some(data),
+        ..Metric::default()
+    }
 }
 
 pub fn gauge(name: &str, points: Vec<NumberDataPoint>) -> Metric {
-    metric(name, Data::Gauge(Gauge { data_points: points }))
+    metric(
+        name,
+        Data::Gauge(Gauge {
+            data_points: points,
+        }),
+    )
 }
 
 pub fn sum(name: &str, temporality: i32, monotonic: bool, points: Vec<NumberDataPoint>) -> Metric {
-    metric(name, Data::Sum(Sum { data_points: points, aggregation_temporality: temporality, is_monotonic: monotonic }))
+    metric(
+        name,
+        Data::Sum(Sum {
+            data_points: points,
+            aggregation_temporality: temporality,
+            is_monotonic: monotonic,
+        }),
+    )
 }
 
 pub fn metrics(metrics: Vec<Metric>) -> ExportMetricsServiceRequest {
-    let scope = ScopeMetrics { metrics, ..ScopeMetrics::default() };
+    let scope = ScopeMetrics {
+        metrics,
+        ..ScopeMetrics::default()
+    };
     ExportMetricsServiceRequest {
-        resource_metrics: vec![ResourceMetrics { resource: resource(&[]), scope_metrics: vec![scope], ..ResourceMetrics::default() }],
+        resource_metrics: vec![ResourceMetrics {
+            resource: resource(&[]),
+            scope_metrics: vec![scope],
+            ..ResourceMetrics::default()
+        }],
     }
 }
 
@@ -70,12 +111,22 @@ pub fn one_span() -> ExportTraceServiceRequest {
         start_time_unix_nano: AT_NANOS - 20_000_000,
         end_time_unix_nano: AT_NANOS,
         attributes: pairs(&[("service.peer.name", "stock"), ("http.route", "/")]),
-        status: Some(Status { code: 2, ..Status::default() }),
+        status: Some(Status {
+            code: 2,
+            ..Status::default()
+        }),
         ..Span::default()
     };
-    let scope = ScopeSpans { spans: vec![span], ..ScopeSpans::default() };
+    let scope = ScopeSpans {
+        spans: vec![span],
+        ..ScopeSpans::default()
+    };
     ExportTraceServiceRequest {
-        resource_spans: vec![ResourceSpans { resource: resource(&[]), scope_spans: vec![scope], ..ResourceSpans::default() }],
+        resource_spans: vec![ResourceSpans {
+            resource: resource(&[]),
+            scope_spans: vec![scope],
+            ..ResourceSpans::default()
+        }],
     }
 }
 
@@ -87,8 +138,15 @@ pub fn one_log() -> ExportLogsServiceRequest {
         attributes: pairs(&[("k8s.event.reason", "BackOff")]),
         ..LogRecord::default()
     };
-    let scope = ScopeLogs { log_records: vec![log], ..ScopeLogs::default() };
+    let scope = ScopeLogs {
+        log_records: vec![log],
+        ..ScopeLogs::default()
+    };
     ExportLogsServiceRequest {
-        resource_logs: vec![ResourceLogs { resource: resource(&[]), scope_logs: vec![scope], ..ResourceLogs::default() }],
+        resource_logs: vec![ResourceLogs {
+            resource: resource(&[]),
+            scope_logs: vec![scope],
+            ..ResourceLogs::default()
+        }],
     }
 }

@@ -15,7 +15,10 @@ const PROTOBUF: &str = "application/x-protobuf";
 /// Writes a certificate for `localhost` and its key to `dir`, and returns the certificate.
 fn certify(dir: &Path) -> reqwest::Certificate {
     let key = KeyPair::generate().unwrap();
-    let certificate = CertificateParams::new(["localhost".to_owned()]).unwrap().self_signed(&key).unwrap();
+    let certificate = CertificateParams::new(["localhost".to_owned()])
+        .unwrap()
+        .self_signed(&key)
+        .unwrap();
     std::fs::write(dir.join("tls.key"), key.serialize_pem()).unwrap();
     std::fs::write(dir.join("tls.pem"), certificate.pem()).unwrap();
     reqwest::Certificate::from_pem(certificate.pem().as_bytes()).unwrap()
@@ -23,20 +26,49 @@ fn certify(dir: &Path) -> reqwest::Certificate {
 
 async fn gateway(dir: &Path) -> GatewayHandle {
     drop(rustls::crypto::ring::default_provider().install_default());
-    let tokens = BTreeMap::from([("east-token".to_owned(), TokenGrant { cluster: "east".into(), replay: false })]);
+    let tokens = BTreeMap::from([(
+        "east-token".to_owned(),
+        TokenGrant {
+            cluster: "east".into(),
+            replay: false,
+        },
+    )]);
     let certificate = ServerCertificate::open(dir.join("tls.pem"), dir.join("tls.key")).unwrap();
-    let config = GatewayConfig { tls: Some(Arc::new(certificate)), ..GatewayConfig::local(tokens, RunClock::real()) };
-    serve(config, Arc::new(BusIngestor::new(Arc::new(InMemoryBus::default()), 64))).await.unwrap()
+    let config = GatewayConfig {
+        tls: Some(Arc::new(certificate)),
+        ..GatewayConfig::local(tokens, RunClock::real())
+    };
+    serve(
+        config,
+        Arc::new(BusIngestor::new(Arc::new(InMemoryBus::default()), 64)),
+    )
+    .await
+    .unwrap()
 }
 
 fn client(trusted: &reqwest::Certificate) -> reqwest::ClientBuilder {
-    reqwest::Client::builder().no_proxy().tls_certs_only([trusted.clone()]).timeout(Duration::from_secs(20))
+    reqwest::Client::builder()
+        .no_proxy()
+        .tls_certs_only([trusted.clone()])
+        .timeout(Duration::from_secs(20))
 }
 
-async fn over_http(gateway: &GatewayHandle, trusted: &reqwest::Certificate) -> reqwest::Result<u16> {
+async fn over_http(
+    gateway: &GatewayHandle,
+    trusted: &reqwest::Certificate,
+) -> reqwest::Result<u16> {
     let url = format!("https://localhost:{}/v1/metrics", gateway.http_addr.port());
-    let request = client(trusted).build()?.post(url).bearer_auth("east-token").header("content-type", PROTOBUF);
-    Ok(request.body(one_gauge().encode_to_vec()).send().await?.status().as_u16())
+    let request = client(trusted)
+        .build()?
+        .post(url)
+        .bearer_auth("east-token")
+        .header("content-type", PROTOBUF);
+    Ok(request
+        .body(one_gauge().encode_to_vec())
+        .send()
+        .await?
+        .status()
+        .as_u16())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,16 +82,43 @@ async fn both_protocols_require_tls() {
     let mut frame = vec![0];
     frame.extend(u32::try_from(message.len()).unwrap().to_be_bytes());
     frame.extend(message);
-    let url = format!("https://localhost:{}/opentelemetry.proto.collector.metrics.v1.MetricsService/Export", gateway.grpc_addr.port());
-    let request = client(&certificate).build().unwrap().post(url).bearer_auth("east-token").header("content-type", "application/grpc");
-    let answer = request.header("te", "trailers").body(frame).send().await.unwrap();
-    assert_eq!(answer.version(), reqwest::Version::HTTP_2, "as gRPC needs it");
+    let url = format!(
+        "https://localhost:{}/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",
+        gateway.grpc_addr.port()
+    );
+    let request = client(&certificate)
+        .build()
+        .unwrap()
+        .post(url)
+        .bearer_auth("east-token")
+        .header("content-type", "application/grpc");
+    let answer = request
+        .header("te", "trailers")
+        .body(frame)
+        .send()
+        .await
+        .unwrap();
+    assert_eq!(
+        answer.version(),
+        reqwest::Version::HTTP_2,
+        "as gRPC needs it"
+    );
     let body = answer.bytes().await.unwrap();
-    assert_eq!(ExportMetricsServiceResponse::decode(&body[5..]).unwrap(), ExportMetricsServiceResponse::default());
+    assert_eq!(
+        ExportMetricsServiceResponse::decode(&body[5..]).unwrap(),
+        ExportMetricsServiceResponse::default()
+    );
 
     let plain = reqwest::Client::builder().no_proxy().build().unwrap();
     let url = format!("http://{}/healthz", gateway.http_addr);
-    assert!(plain.get(url).timeout(Duration::from_secs(20)).send().await.is_err());
+    assert!(
+        plain
+            .get(url)
+            .timeout(Duration::from_secs(20))
+            .send()
+            .await
+            .is_err()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -73,11 +132,18 @@ async fn a_new_certificate_is_served_and_a_broken_one_is_not() {
     // Waits longer than the interval at which the gateway checks the files.
     while begun.elapsed() < Duration::from_millis(1_500) {
         beat.tick().await;
-        assert_eq!(over_http(&gateway, &first).await.unwrap(), 200, "the last one stays");
+        assert_eq!(
+            over_http(&gateway, &first).await.unwrap(),
+            200,
+            "the last one stays"
+        );
     }
     let second = certify(dir.path());
     while !matches!(over_http(&gateway, &second).await, Ok(200)) {
-        assert!(begun.elapsed() < Duration::from_secs(30), "the new certificate is not served");
+        assert!(
+            begun.elapsed() < Duration::from_secs(30),
+            "the new certificate is not served"
+        );
         beat.tick().await;
     }
     assert!(over_http(&gateway, &first).await.is_err());

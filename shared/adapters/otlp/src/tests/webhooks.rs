@@ -5,9 +5,17 @@ use picket_core::time::Timestamp;
 
 async fn post(gateway: &GatewayHandle, path: &str, body: &str) -> u16 {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let request =
-        client.post(format!("http://{}{path}", gateway.http_addr)).bearer_auth("east-token").header("content-type", "application/json");
-    request.body(body.to_owned()).send().await.unwrap().status().as_u16()
+    let request = client
+        .post(format!("http://{}{path}", gateway.http_addr))
+        .bearer_auth("east-token")
+        .header("content-type", "application/json");
+    request
+        .body(body.to_owned())
+        .send()
+        .await
+        .unwrap()
+        .status()
+        .as_u16()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -17,19 +25,42 @@ async fn a_falco_event_becomes_a_security_event() {
         "priority":"Warning","rule":"Terminal shell in container","source":"syscall","tags":["container","shell"],"time":"2024-02-29T12:00:00.123456789Z"}"#;
     assert_eq!(post(&gateway, "/falco", body).await, 200);
     let got = signals(&bus, "telemetry.east.shop.events").await;
-    let [Signal::Event(event)] = got.as_slice() else { panic!("{got:?}") };
+    let [Signal::Event(event)] = got.as_slice() else {
+        panic!("{got:?}")
+    };
     assert_eq!(
-        (event.resource.service.to_string().as_str(), event.rule.as_str(), event.priority.as_str()),
+        (
+            event.resource.service.to_string().as_str(),
+            event.rule.as_str(),
+            event.priority.as_str()
+        ),
         ("east/shop/cart", "Terminal shell in container", "Warning")
     );
     assert_eq!(
-        (event.at, event.fields["proc.pid"].as_str(), event.resource.node.as_deref()),
+        (
+            event.at,
+            event.fields["proc.pid"].as_str(),
+            event.resource.node.as_deref()
+        ),
         (Timestamp(1_709_208_000_123), "42", Some("node-1"))
     );
-    for bad in ["", "[]", r#"{"rule":"","priority":"x"}"#, r#"{"rule":"r","priority":"p","time":"soon"}"#] {
+    for bad in [
+        "",
+        "[]",
+        r#"{"rule":"","priority":"x"}"#,
+        r#"{"rule":"r","priority":"p","time":"soon"}"#,
+    ] {
         assert_eq!(post(&gateway, "/falco", bad).await, 400, "{bad}");
     }
-    assert_eq!(post(&gateway, "/falco", r#"{"rule":"r","priority":"p","output_fields":null}"#).await, 200);
+    assert_eq!(
+        post(
+            &gateway,
+            "/falco",
+            r#"{"rule":"r","priority":"p","output_fields":null}"#
+        )
+        .await,
+        200
+    );
     assert!(signals(&bus, "telemetry.east._.events").await[0].at() >= EVENT0);
 }
 
@@ -42,11 +73,26 @@ async fn alerts_become_logs_and_a_resend_is_published_once() {
         assert_eq!(post(&gateway, "/alertmanager", body).await, 200);
     }
     let got = signals(&bus, "telemetry.east.shop.logs").await;
-    let [Signal::Log(log)] = got.as_slice() else { panic!("{got:?}") };
-    assert_eq!((log.resource.service.name.as_str(), log.severity, log.body.as_str()), ("cart", 21, "Pod restarts"));
+    let [Signal::Log(log)] = got.as_slice() else {
+        panic!("{got:?}")
+    };
     assert_eq!(
-        (log.attributes["alert.label.alertname"].as_str(), log.attributes["alert.status"].as_str()),
+        (
+            log.resource.service.name.as_str(),
+            log.severity,
+            log.body.as_str()
+        ),
+        ("cart", 21, "Pod restarts")
+    );
+    assert_eq!(
+        (
+            log.attributes["alert.label.alertname"].as_str(),
+            log.attributes["alert.status"].as_str()
+        ),
         ("KubePodCrashLooping", "firing")
     );
-    assert_eq!(post(&gateway, "/alertmanager", r#"{"version":"3","alerts":[]}"#).await, 400);
+    assert_eq!(
+        post(&gateway, "/alertmanager", r#"{"version":"3","alerts":[]}"#).await,
+        400
+    );
 }

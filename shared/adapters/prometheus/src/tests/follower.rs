@@ -14,20 +14,36 @@ use std::time::Duration;
 const NOW: Timestamp = Timestamp(1_797_988_380_000 + 5_000);
 const INTERVAL_MS: i64 = 30_000;
 
-/// Simulates a server with one Deployment that is scraped every 30 s. Each value is the index of its interval.
+/// Simulates a server with one Deployment that is scraped every 30 s. Each value is the index of
+/// its interval.
 fn one_deployment(path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
     let query = parameter(parameters, "query");
     if !query.contains("kube_deployment_spec_replicas") {
         return Ok(reply(200, EMPTY));
     }
     if path == "/api/v1/query" {
-        return Ok(reply(200, r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[1,"10"]}]}}"#));
+        return Ok(reply(
+            200,
+            r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[1,"10"]}]}}"#,
+        ));
     }
-    let time_ms = |name: &str| (parameter(parameters, name).parse::<f64>().unwrap() * 1_000.0) as i64;
-    assert_eq!((time_ms("step"), time_ms("start") % INTERVAL_MS), (INTERVAL_MS, 0));
+    let time_ms =
+        |name: &str| (parameter(parameters, name).parse::<f64>().unwrap() * 1_000.0) as i64;
+    assert_eq!(
+        (time_ms("step"), time_ms("start") % INTERVAL_MS),
+        (INTERVAL_MS, 0)
+    );
     let times = (time_ms("start")..=time_ms("end")).step_by(INTERVAL_MS as usize);
-    let values: Vec<_> = times.map(|at| format!(r#"[{},"{}"]"#, at / 1_000, at / INTERVAL_MS % 1_000)).collect();
-    Ok(reply(200, &matrix(r#""deployment":"cart","namespace":"shop""#, &values.join(","))))
+    let values: Vec<_> = times
+        .map(|at| format!(r#"[{},"{}"]"#, at / 1_000, at / INTERVAL_MS % 1_000))
+        .collect();
+    Ok(reply(
+        200,
+        &matrix(
+            r#""deployment":"cart","namespace":"shop""#,
+            &values.join(","),
+        ),
+    ))
 }
 
 fn follower<T: Transport>(server: Prometheus<T>, bus: &InMemoryBus) -> Follower<T, InMemoryBus> {
@@ -35,7 +51,10 @@ fn follower<T: Transport>(server: Prometheus<T>, bus: &InMemoryBus) -> Follower<
 }
 
 /// Steps until the follower has caught up, and returns its next pause.
-async fn catch_up<T: Transport>(follower: &mut Follower<T, InMemoryBus>, now: Timestamp) -> Duration {
+async fn catch_up<T: Transport>(
+    follower: &mut Follower<T, InMemoryBus>,
+    now: Timestamp,
+) -> Duration {
     loop {
         let pause = follower.step(now).await.unwrap();
         if pause > Duration::from_secs(1) {
@@ -46,10 +65,23 @@ async fn catch_up<T: Transport>(follower: &mut Follower<T, InMemoryBus>, now: Ti
 
 /// Returns the times of all points on the bus in order of publication.
 async fn times(bus: &InMemoryBus) -> Vec<i64> {
-    let all = Subscription { durable: "test".into(), filter: "telemetry.east.>".into() };
+    let all = Subscription {
+        durable: "test".into(),
+        filter: "telemetry.east.>".into(),
+    };
     let deliveries = bus.pull(&all, 1_000, 0).await.unwrap();
-    let batches = deliveries.into_iter().map(|delivery| delivery.batch.unwrap());
-    batches.flat_map(|batch| batch.signals.iter().map(|signal| signal.at().0).collect::<Vec<_>>()).collect()
+    let batches = deliveries
+        .into_iter()
+        .map(|delivery| delivery.batch.unwrap());
+    batches
+        .flat_map(|batch| {
+            batch
+                .signals
+                .iter()
+                .map(|signal| signal.at().0)
+                .collect::<Vec<_>>()
+        })
+        .collect()
 }
 
 #[tokio::test]
@@ -59,7 +91,10 @@ async fn publishes_history_then_new_intervals() {
     let pause = catch_up(&mut follower, NOW).await;
     assert_eq!(pause, Duration::from_secs(30));
     let newest = NOW.0 - 5_000;
-    let past: Vec<_> = (0..60).rev().map(|ago| newest - ago * INTERVAL_MS).collect();
+    let past: Vec<_> = (0..60)
+        .rev()
+        .map(|ago| newest - ago * INTERVAL_MS)
+        .collect();
     assert_eq!(times(&bus).await, past);
     catch_up(&mut follower, NOW.plus_ms(INTERVAL_MS)).await;
     assert_eq!(times(&bus).await.last(), Some(&(newest + INTERVAL_MS)));
@@ -69,9 +104,17 @@ async fn publishes_history_then_new_intervals() {
 #[tokio::test]
 async fn a_restart_publishes_nothing_twice() {
     let bus = InMemoryBus::default();
-    catch_up(&mut follower(ScriptedTransport::server(one_deployment), &bus), NOW).await;
+    catch_up(
+        &mut follower(ScriptedTransport::server(one_deployment), &bus),
+        NOW,
+    )
+    .await;
     let later = NOW.plus_ms(2 * INTERVAL_MS);
-    catch_up(&mut follower(ScriptedTransport::server(one_deployment), &bus), later).await;
+    catch_up(
+        &mut follower(ScriptedTransport::server(one_deployment), &bus),
+        later,
+    )
+    .await;
     let times = times(&bus).await;
     assert_eq!(times.len(), 62);
     assert!(times.is_sorted_by(|a, b| a < b));
@@ -83,14 +126,20 @@ async fn catches_up_after_outage() {
     let is_away = AtomicBool::new(false);
     let server = ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {
         if is_away.load(Ordering::Relaxed) {
-            return Err(PortError::Unavailable { what: "Prometheus".into(), why: "no connection".into() });
+            return Err(PortError::Unavailable {
+                what: "Prometheus".into(),
+                why: "no connection".into(),
+            });
         }
         one_deployment(path, parameters)
     });
     let mut follower = follower(server, &bus);
     catch_up(&mut follower, NOW).await;
     is_away.store(true, Ordering::Relaxed);
-    assert!(matches!(follower.step(NOW.plus_ms(INTERVAL_MS)).await, Err(PortError::Unavailable { .. })));
+    assert!(matches!(
+        follower.step(NOW.plus_ms(INTERVAL_MS)).await,
+        Err(PortError::Unavailable { .. })
+    ));
     is_away.store(false, Ordering::Relaxed);
     catch_up(&mut follower, NOW.plus_ms(3 * INTERVAL_MS)).await;
     assert_eq!(times(&bus).await.len(), 63);
@@ -104,9 +153,15 @@ async fn failing_query_does_not_block_others() {
             return one_deployment(path, parameters);
         }
         if path == "/api/v1/query" {
-            return Ok(reply(200, r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[1,"10"]}]}}"#));
+            return Ok(reply(
+                200,
+                r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[1,"10"]}]}}"#,
+            ));
         }
-        Ok(reply(422, r#"{"status":"error","errorType":"execution","error":"many-to-many matching not allowed"}"#))
+        Ok(reply(
+            422,
+            r#"{"status":"error","errorType":"execution","error":"many-to-many matching not allowed"}"#,
+        ))
     });
     catch_up(&mut follower(server, &bus), NOW).await;
     assert_eq!(times(&bus).await.len(), 60);
@@ -115,7 +170,12 @@ async fn failing_query_does_not_block_others() {
 #[tokio::test]
 async fn a_server_without_known_series_is_an_error() {
     let bus = InMemoryBus::default();
-    let error = follower(ScriptedTransport::server(|_: &str, _: &[(&str, String)]| Ok(reply(200, EMPTY))), &bus).step(NOW).await;
+    let error = follower(
+        ScriptedTransport::server(|_: &str, _: &[(&str, String)]| Ok(reply(200, EMPTY))),
+        &bus,
+    )
+    .step(NOW)
+    .await;
     assert!(matches!(error, Err(PortError::NotFound { .. })));
 }
 
@@ -125,12 +185,18 @@ async fn a_server_of_several_clusters_needs_matchers() {
     let server = || {
         ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {
             let query = parameter(parameters, "query");
-            if query.contains("kube_node_info{}") { Ok(reply(200, two)) } else { one_deployment(path, parameters) }
+            if query.contains("kube_node_info{}") {
+                Ok(reply(200, two))
+            } else {
+                one_deployment(path, parameters)
+            }
         })
     };
     let bus = InMemoryBus::default();
     let error = follower(server(), &bus).step(NOW).await;
-    assert!(matches!(error, Err(PortError::Refused { why, .. }) if why.contains("prometheus_matchers") && why.contains("west")));
+    assert!(
+        matches!(error, Err(PortError::Refused { why, .. }) if why.contains("prometheus_matchers") && why.contains("west"))
+    );
     let mut of_one = Follower::new(server(), bus.clone(), "east".into(), r#"cluster="east""#);
     catch_up(&mut of_one, NOW).await;
     assert_eq!(times(&bus).await.len(), 60);
@@ -139,11 +205,25 @@ async fn a_server_of_several_clusters_needs_matchers() {
 #[tokio::test]
 async fn values_match_their_timestamps() {
     let bus = InMemoryBus::default();
-    catch_up(&mut follower(ScriptedTransport::server(one_deployment), &bus), NOW).await;
-    let all = Subscription { durable: "test".into(), filter: "telemetry.east.shop.metrics".into() };
+    catch_up(
+        &mut follower(ScriptedTransport::server(one_deployment), &bus),
+        NOW,
+    )
+    .await;
+    let all = Subscription {
+        durable: "test".into(),
+        filter: "telemetry.east.shop.metrics".into(),
+    };
     for delivery in bus.pull(&all, 1_000, 0).await.unwrap() {
         let batch = delivery.batch.unwrap();
-        let picket_core::signal::Signal::Metric(point) = &batch.signals[0] else { panic!("{batch:?}") };
-        assert_eq!(point.value, MetricValue::Gauge { value: (point.at.0 / INTERVAL_MS % 1_000) as f64 });
+        let picket_core::signal::Signal::Metric(point) = &batch.signals[0] else {
+            panic!("{batch:?}")
+        };
+        assert_eq!(
+            point.value,
+            MetricValue::Gauge {
+                value: (point.at.0 / INTERVAL_MS % 1_000) as f64
+            }
+        );
     }
 }

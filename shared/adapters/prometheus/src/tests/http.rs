@@ -10,13 +10,21 @@ use picket_core::ports::PortError;
 
 fn transport(url: &str, token_file: &str) -> Result<HttpTransport, PortError> {
     drop(rustls::crypto::ring::default_provider().install_default());
-    HttpTransport::new(&Cluster { prometheus_url: url.to_owned(), prometheus_token_file: token_file.to_owned(), ..Cluster::default() })
+    HttpTransport::new(&Cluster {
+        prometheus_url: url.to_owned(),
+        prometheus_token_file: token_file.to_owned(),
+        ..Cluster::default()
+    })
 }
 
 /// Starts a server that echoes the path and credentials of each request, and returns its address.
 async fn echo() -> String {
     let answer = async |uri: Uri, headers: HeaderMap| {
-        let authorization = headers.get("authorization").and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
+        let authorization = headers
+            .get("authorization")
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default()
+            .to_owned();
         format!("{uri} {authorization}")
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -29,16 +37,29 @@ async fn echo() -> String {
 async fn sends_credentials_and_path_prefix() {
     let address = echo().await;
     let ask = async |transport: HttpTransport| {
-        let reply = transport.get("/api/v1/query", &[("query", "a + b{}".to_owned())]).await.unwrap();
+        let reply = transport
+            .get("/api/v1/query", &[("query", "a + b{}".to_owned())])
+            .await
+            .unwrap();
         String::from_utf8(reply.body).unwrap()
     };
-    let with_user = transport(&format!("http://mona:s%40fe@{address}/select/0/prometheus/"), "").unwrap();
-    assert_eq!(ask(with_user).await, "/select/0/prometheus/api/v1/query?query=a+%2B+b%7B%7D Basic bW9uYTpzQGZl");
+    let with_user = transport(
+        &format!("http://mona:s%40fe@{address}/select/0/prometheus/"),
+        "",
+    )
+    .unwrap();
+    assert_eq!(
+        ask(with_user).await,
+        "/select/0/prometheus/api/v1/query?query=a+%2B+b%7B%7D Basic bW9uYTpzQGZl"
+    );
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("token");
     std::fs::write(&file, "abc\n").unwrap();
     let with_token = transport(&format!("http://{address}"), file.to_str().unwrap()).unwrap();
-    assert_eq!(ask(with_token).await, "/api/v1/query?query=a+%2B+b%7B%7D Bearer abc");
+    assert_eq!(
+        ask(with_token).await,
+        "/api/v1/query?query=a+%2B+b%7B%7D Bearer abc"
+    );
 }
 
 #[tokio::test]
@@ -46,8 +67,14 @@ async fn refused_connection_is_unavailable() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);
-    let error = Prometheus::new(transport(&format!("http://{address}"), "").unwrap()).newest_sample_age_s().await.unwrap_err();
-    assert!(matches!(&error, PortError::Unavailable { why, .. } if !why.contains("timestamp")), "{error}");
+    let error = Prometheus::new(transport(&format!("http://{address}"), "").unwrap())
+        .newest_sample_age_s()
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(&error, PortError::Unavailable { why, .. } if !why.contains("timestamp")),
+        "{error}"
+    );
 }
 
 #[test]
@@ -55,12 +82,27 @@ fn wrong_settings_name_the_key_and_never_the_password() {
     for (url, token_file, key) in [
         ("prometheus:9090", "", "prometheus_url"),
         ("http://", "", "prometheus_url"),
-        ("http://mona:secret@prom:9090/graph?g0.expr=up", "", "prometheus_url"),
-        ("http://prom:9090", "/nowhere", "prometheus_url: refusing to send the token unencrypted"),
-        ("https://mona:secret@prom:9090", "/nowhere", "only one can be sent"),
+        (
+            "http://mona:secret@prom:9090/graph?g0.expr=up",
+            "",
+            "prometheus_url",
+        ),
+        (
+            "http://prom:9090",
+            "/nowhere",
+            "prometheus_url: refusing to send the token unencrypted",
+        ),
+        (
+            "https://mona:secret@prom:9090",
+            "/nowhere",
+            "only one can be sent",
+        ),
         ("https://prom:9090", "/nowhere", "prometheus_token_file"),
     ] {
         let error = transport(url, token_file).unwrap_err().to_string();
-        assert!(error.contains(key) && !error.contains("secret"), "{url}: {error}");
+        assert!(
+            error.contains(key) && !error.contains("secret"),
+            "{url}: {error}"
+        );
     }
 }

@@ -11,7 +11,9 @@ use picket_core::ports::PortResult;
 
 /// Returns a matrix response with one series.
 fn matrix(labels: &str, values: &str) -> String {
-    format!(r#"{{"status":"success","data":{{"resultType":"matrix","result":[{{"metric":{{{labels}}},"values":[{values}]}}]}}}}"#)
+    format!(
+        r#"{{"status":"success","data":{{"resultType":"matrix","result":[{{"metric":{{{labels}}},"values":[{values}]}}]}}}}"#
+    )
 }
 
 const EMPTY: &str = r#"{"status":"success","data":{"resultType":"vector","result":[]}}"#;
@@ -25,16 +27,24 @@ impl<F: Fn(&str, &[(&str, String)]) -> PortResult<Reply> + Send + Sync> Scripted
     }
 }
 
-impl<F: Fn(&str, &[(&str, String)]) -> PortResult<Reply> + Send + Sync> Transport for ScriptedTransport<F> {
+impl<F: Fn(&str, &[(&str, String)]) -> PortResult<Reply> + Send + Sync> Transport
+    for ScriptedTransport<F>
+{
     async fn get(&self, path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
         (self.0)(path, parameters)
     }
 }
 
 fn reply(status: u16, body: &str) -> Reply {
-    Reply { status, body: body.as_bytes().to_vec() }
+    Reply {
+        status,
+        body: body.as_bytes().to_vec(),
+    }
 }
 
 fn parameter<'a>(parameters: &'a [(&str, String)], name: &str) -> &'a str {
-    parameters.iter().find(|(known, _)| *known == name).map_or("", |(_, value)| value)
+    parameters
+        .iter()
+        .find(|(known, _)| *known == name)
+        .map_or("", |(_, value)| value)
 }

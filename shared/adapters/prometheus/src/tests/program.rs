@@ -20,8 +20,9 @@ const PROMETHEUS: ServerProgram = ServerProgram {
     ports: 1,
     arguments: |_, ports| {
         let script = format!(
-            "promtool tsdb create-blocks-from openmetrics series data && exec prometheus --config.file=settings \
-             --storage.tsdb.path=data --storage.tsdb.retention.time=100y --web.listen-address=127.0.0.1:{}",
+            "promtool tsdb create-blocks-from openmetrics series data && exec prometheus \
+             --config.file=settings --storage.tsdb.path=data --storage.tsdb.retention.time=100y \
+             --web.listen-address=127.0.0.1:{}",
             ports[0]
         );
         vec!["-c".to_owned(), script]
@@ -38,49 +39,150 @@ const KILLED: i64 = 78;
 type SeriesSpec = (&'static str, fn(i64) -> Option<f64>);
 
 const SHOP: [SeriesSpec; 33] = [
-    ("kube_deployment_spec_replicas deployment='cart'", |_| Some(2.0)),
-    ("kube_deployment_status_replicas_available deployment='cart'", |n| Some(if n < KILLED { 2.0 } else { 1.0 })),
-    ("kube_pod_container_status_restarts_total pod='cart-1',container='cart'", |n| Some(if n < KILLED { 4.0 } else { 5.0 })),
-    ("kube_pod_container_status_restarts_total pod='cart-1',container='proxy'", |_| Some(1.0)),
-    ("kube_pod_container_status_restarts_total pod='db-0',container='db'", |_| Some(3.0)),
-    ("kube_pod_container_status_last_terminated_reason pod='cart-1',container='cart',reason='OOMKilled'", |_| Some(1.0)),
-    ("kube_pod_container_status_last_terminated_reason pod='db-0',container='db',reason='OOMKilled'", |_| Some(1.0)),
-    ("kube_pod_container_status_waiting_reason pod='cart-1',container='cart',reason='CrashLoopBackOff'", |n| (n >= KILLED).then_some(1.0)),
-    ("kube_pod_container_status_ready pod='cart-1',container='cart'", |n| Some(if n < KILLED { 1.0 } else { 0.0 })),
-    ("kube_pod_container_status_ready pod='cart-1',container='proxy'", |_| Some(1.0)),
-    ("kube_pod_container_status_ready pod='db-0',container='db'", |_| Some(1.0)),
-    ("kube_pod_container_resource_limits pod='cart-1',container='cart',resource='memory'", |_| Some(400.0)),
-    ("kube_pod_container_resource_limits pod='cart-1',container='proxy',resource='memory'", |_| Some(100.0)),
-    ("kube_pod_container_resource_limits pod='cart-1',container='cart',resource='cpu'", |_| Some(1.0)),
-    ("kube_pod_container_resource_requests pod='cart-1',container='cart',resource='cpu'", |_| Some(0.25)),
-    ("container_memory_working_set_bytes pod='cart-1',container='cart',prometheus_replica='a'", |_| Some(300.0)),
-    ("container_memory_working_set_bytes pod='cart-1',container='cart',prometheus_replica='b'", |_| Some(300.0)),
-    ("container_memory_working_set_bytes pod='cart-1',container='proxy'", |_| Some(50.0)),
-    ("container_memory_working_set_bytes pod='cart-1',container=''", |_| Some(999.0)),
-    ("container_memory_working_set_bytes pod='gone-1',container='gone'", |n| (n < KILLED).then_some(50.0)),
-    ("container_cpu_usage_seconds_total pod='cart-1',container='cart'", |n| Some(7.5 * n as f64)),
-    ("kubelet_volume_stats_available_bytes persistentvolumeclaim='data'", |_| Some(70.0)),
-    ("kubelet_volume_stats_capacity_bytes persistentvolumeclaim='data'", |_| Some(100.0)),
-    ("kube_pod_spec_volumes_persistentvolumeclaims_info pod='db-0',persistentvolumeclaim='data'", |_| Some(1.0)),
-    ("http_request_duration_seconds_count pod='cart-1',code='200'", |n| Some(10.0 * n as f64)),
-    ("http_request_duration_seconds_bucket pod='cart-1',code='200',le='0.1'", |n| Some(8.0 * n as f64)),
-    ("http_request_duration_seconds_bucket pod='cart-1',code='200',le='+Inf'", |n| Some(10.0 * n as f64)),
-    ("http_request_duration_seconds_bucket pod='cart-1',code='204',le='0.1'", |_| Some(5.0)),
-    ("http_request_duration_seconds_bucket pod='cart-1',code='204',le='+Inf'", |_| Some(5.0)),
-    ("http_request_duration_seconds_bucket pod='cart-1',code='503',le='0.1'", |_| Some(0.0)),
-    ("http_request_duration_seconds_bucket pod='cart-1',code='503',le='+Inf'", |n| Some(n as f64)),
+    ("kube_deployment_spec_replicas deployment='cart'", |_| {
+        Some(2.0)
+    }),
+    (
+        "kube_deployment_status_replicas_available deployment='cart'",
+        |n| Some(if n < KILLED { 2.0 } else { 1.0 }),
+    ),
+    (
+        "kube_pod_container_status_restarts_total pod='cart-1',container='cart'",
+        |n| Some(if n < KILLED { 4.0 } else { 5.0 }),
+    ),
+    (
+        "kube_pod_container_status_restarts_total pod='cart-1',container='proxy'",
+        |_| Some(1.0),
+    ),
+    (
+        "kube_pod_container_status_restarts_total pod='db-0',container='db'",
+        |_| Some(3.0),
+    ),
+    (
+        "kube_pod_container_status_last_terminated_reason \
+         pod='cart-1',container='cart',reason='OOMKilled'",
+        |_| Some(1.0),
+    ),
+    (
+        "kube_pod_container_status_last_terminated_reason \
+         pod='db-0',container='db',reason='OOMKilled'",
+        |_| Some(1.0),
+    ),
+    (
+        "kube_pod_container_status_waiting_reason \
+         pod='cart-1',container='cart',reason='CrashLoopBackOff'",
+        |n| (n >= KILLED).then_some(1.0),
+    ),
+    (
+        "kube_pod_container_status_ready pod='cart-1',container='cart'",
+        |n| Some(if n < KILLED { 1.0 } else { 0.0 }),
+    ),
+    (
+        "kube_pod_container_status_ready pod='cart-1',container='proxy'",
+        |_| Some(1.0),
+    ),
+    (
+        "kube_pod_container_status_ready pod='db-0',container='db'",
+        |_| Some(1.0),
+    ),
+    (
+        "kube_pod_container_resource_limits pod='cart-1',container='cart',resource='memory'",
+        |_| Some(400.0),
+    ),
+    (
+        "kube_pod_container_resource_limits pod='cart-1',container='proxy',resource='memory'",
+        |_| Some(100.0),
+    ),
+    (
+        "kube_pod_container_resource_limits pod='cart-1',container='cart',resource='cpu'",
+        |_| Some(1.0),
+    ),
+    (
+        "kube_pod_container_resource_requests pod='cart-1',container='cart',resource='cpu'",
+        |_| Some(0.25),
+    ),
+    (
+        "container_memory_working_set_bytes pod='cart-1',container='cart',prometheus_replica='a'",
+        |_| Some(300.0),
+    ),
+    (
+        "container_memory_working_set_bytes pod='cart-1',container='cart',prometheus_replica='b'",
+        |_| Some(300.0),
+    ),
+    (
+        "container_memory_working_set_bytes pod='cart-1',container='proxy'",
+        |_| Some(50.0),
+    ),
+    (
+        "container_memory_working_set_bytes pod='cart-1',container=''",
+        |_| Some(999.0),
+    ),
+    (
+        "container_memory_working_set_bytes pod='gone-1',container='gone'",
+        |n| (n < KILLED).then_some(50.0),
+    ),
+    (
+        "container_cpu_usage_seconds_total pod='cart-1',container='cart'",
+        |n| Some(7.5 * n as f64),
+    ),
+    (
+        "kubelet_volume_stats_available_bytes persistentvolumeclaim='data'",
+        |_| Some(70.0),
+    ),
+    (
+        "kubelet_volume_stats_capacity_bytes persistentvolumeclaim='data'",
+        |_| Some(100.0),
+    ),
+    (
+        "kube_pod_spec_volumes_persistentvolumeclaims_info pod='db-0',persistentvolumeclaim='data'",
+        |_| Some(1.0),
+    ),
+    (
+        "http_request_duration_seconds_count pod='cart-1',code='200'",
+        |n| Some(10.0 * n as f64),
+    ),
+    (
+        "http_request_duration_seconds_bucket pod='cart-1',code='200',le='0.1'",
+        |n| Some(8.0 * n as f64),
+    ),
+    (
+        "http_request_duration_seconds_bucket pod='cart-1',code='200',le='+Inf'",
+        |n| Some(10.0 * n as f64),
+    ),
+    (
+        "http_request_duration_seconds_bucket pod='cart-1',code='204',le='0.1'",
+        |_| Some(5.0),
+    ),
+    (
+        "http_request_duration_seconds_bucket pod='cart-1',code='204',le='+Inf'",
+        |_| Some(5.0),
+    ),
+    (
+        "http_request_duration_seconds_bucket pod='cart-1',code='503',le='0.1'",
+        |_| Some(0.0),
+    ),
+    (
+        "http_request_duration_seconds_bucket pod='cart-1',code='503',le='+Inf'",
+        |n| Some(n as f64),
+    ),
     ("kube_service_info service='search-api'", |_| Some(1.0)),
     ("kube_service_info service='web-front'", |_| Some(1.0)),
 ];
 
 /// Proxies, each with the histogram of one callee: (labels, metric).
 const PROXIES: [(&str, &str); 9] = [
-    ("namespace='shop',pod='cart-1',reporter='destination',response_code='200'", "istio_request_duration_milliseconds"),
+    (
+        "namespace='shop',pod='cart-1',reporter='destination',response_code='200'",
+        "istio_request_duration_milliseconds",
+    ),
     (
         "namespace='shop',pod='web-1',reporter='source',response_code='200',destination_service_name='pay',destination_service_namespace='money'",
         "istio_request_duration_milliseconds",
     ),
-    ("namespace='emoji',pod='voting-1',direction='inbound',status_code='200'", "response_latency_ms"),
+    (
+        "namespace='emoji',pod='voting-1',direction='inbound',status_code='200'",
+        "response_latency_ms",
+    ),
     (
         "namespace='ingress',pod='nginx-1',service='metrics',controller_namespace='ingress',controller_pod='nginx-1',exported_namespace='shop',\
          exported_service='cart',status='502'",
@@ -108,7 +210,10 @@ const PROXIES: [(&str, &str); 9] = [
          method='GET',protocol='http'",
         "traefik_service_request_duration_seconds",
     ),
-    ("namespace='kube-system',pod='coredns-1',zone='.'", "coredns_dns_request_duration_seconds"),
+    (
+        "namespace='kube-system',pod='coredns-1',zone='.'",
+        "coredns_dns_request_duration_seconds",
+    ),
 ];
 
 /// All series in the OpenMetrics format.
@@ -116,7 +221,13 @@ fn series() -> String {
     let mut text = String::new();
     let mut write = |metric: &str, labels: &str, value: &dyn Fn(i64) -> Option<f64>| {
         for (n, value) in (0..=SAMPLES).filter_map(|n| Some((n, value(n)?))) {
-            writeln!(text, "{metric}{{{}}} {value} {}", labels.replace('\'', "\""), FIRST_S + 15 * n).unwrap();
+            writeln!(
+                text,
+                "{metric}{{{}}} {value} {}",
+                labels.replace('\'', "\""),
+                FIRST_S + 15 * n
+            )
+            .unwrap();
         }
     };
     write("kube_node_info", "node='n1'", &|_| Some(1.0));
@@ -126,8 +237,16 @@ fn series() -> String {
     }
     for (labels, metric) in PROXIES {
         write(&format!("{metric}_count"), labels, &|n| Some(n as f64));
-        write(&format!("{metric}_bucket"), &format!("{labels},le='1'"), &|_| Some(0.0));
-        write(&format!("{metric}_bucket"), &format!("{labels},le='+Inf'"), &|n| Some(n as f64));
+        write(
+            &format!("{metric}_bucket"),
+            &format!("{labels},le='1'"),
+            &|_| Some(0.0),
+        );
+        write(
+            &format!("{metric}_bucket"),
+            &format!("{labels},le='+Inf'"),
+            &|n| Some(n as f64),
+        );
     }
     text + "# EOF\n"
 }
@@ -135,9 +254,14 @@ fn series() -> String {
 /// Formats the identity and the value of a point.
 fn line(point: &MetricPoint) -> (String, String) {
     let resource = &point.resource;
-    let who = format!("{}/{}", resource.service.namespace, resource.pod.as_deref().unwrap_or(&resource.service.name));
+    let who = format!(
+        "{}/{}",
+        resource.service.namespace,
+        resource.pod.as_deref().unwrap_or(&resource.service.name)
+    );
     let attributes = point.attributes.iter().chain(&resource.attributes);
-    let told = attributes.filter(|(name, _)| !["prometheus.metric", "k8s.deployment.name"].contains(&name.as_str()));
+    let told = attributes
+        .filter(|(name, _)| !["prometheus.metric", "k8s.deployment.name"].contains(&name.as_str()));
     let told: String = told.map(|(_, value)| format!(" {value}")).collect();
     let value = match &point.value {
         MetricValue::Gauge { value } => format!("{value:.2}"),
@@ -148,46 +272,92 @@ fn line(point: &MetricPoint) -> (String, String) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_prometheus), ignore = "Debian's package `prometheus` is not installed")]
+#[cfg_attr(
+    not(has_prometheus),
+    ignore = "Debian's package `prometheus` is not installed"
+)]
 async fn converts_exporter_series_to_measures() {
     drop(rustls::crypto::ring::default_provider().install_default());
     let at = |port: u16| {
-        let cluster = Cluster { prometheus_url: format!("http://127.0.0.1:{port}"), ..Cluster::default() };
+        let cluster = Cluster {
+            prometheus_url: format!("http://127.0.0.1:{port}"),
+            ..Cluster::default()
+        };
         HttpTransport::new(&cluster).unwrap()
     };
     let files = [("series", series()), ("settings", String::new())];
-    let files: Vec<_> = files.iter().map(|(name, text)| (*name, text.as_str())).collect();
-    let ready = async |ports: &[u16]| at(ports[0]).get("/-/ready", &[]).await.is_ok_and(|reply| reply.status == 200);
+    let files: Vec<_> = files
+        .iter()
+        .map(|(name, text)| (*name, text.as_str()))
+        .collect();
+    let ready = async |ports: &[u16]| {
+        at(ports[0])
+            .get("/-/ready", &[])
+            .await
+            .is_ok_and(|reply| reply.status == 200)
+    };
     let server = ServerChild::start(&PROMETHEUS, &files, ready).await;
     let bus = InMemoryBus::default();
-    let mut follower = Follower::new(Prometheus::new(at(server.port(0))), bus.clone(), "east".into(), "");
+    let mut follower = Follower::new(
+        Prometheus::new(at(server.port(0))),
+        bus.clone(),
+        "east".into(),
+        "",
+    );
     let last = Timestamp((FIRST_S + 15 * SAMPLES) * 1_000);
     while follower.step(last.plus_ms(5_000)).await.unwrap() < Duration::from_secs(1) {}
 
-    let all = Subscription { durable: "test".into(), filter: "telemetry.east.>".into() };
+    let all = Subscription {
+        durable: "test".into(),
+        filter: "telemetry.east.>".into(),
+    };
     let mut newest = BTreeMap::new();
     let mut times = std::collections::BTreeSet::new();
     for delivery in bus.pull(&all, 10_000, 0).await.unwrap() {
         for signal in &delivery.batch.unwrap().signals {
-            let Signal::Metric(point) = signal else { panic!("{signal:?}") };
+            let Signal::Metric(point) = signal else {
+                panic!("{signal:?}")
+            };
             times.insert(point.at);
             if point.at == last {
                 newest.extend([line(point)]);
             }
         }
     }
-    assert_eq!((times.len(), times.last()), (60, Some(&last)), "60 intervals of 15 s");
+    assert_eq!(
+        (times.len(), times.last()),
+        (60, Some(&last)),
+        "60 intervals of 15 s"
+    );
     let expected = [
         ("container.cpu.usage shop/cart-1 cart", "0.50"),
         ("container.memory.working_set shop/cart-1 cart", "300.00"),
         ("container.memory.working_set shop/cart-1 proxy", "50.00"),
-        ("http.client.request.duration ingress/nginx-1 500 shop/cart", "[0, 80]"),
-        ("http.client.request.duration shop/web-1 200 money/pay", "[0, 80]"),
-        ("http.client.request.duration traefik/traefik-1 200 shop/search-api", "[0, 80]"),
-        ("http.client.request.duration traefik/traefik-1 200 shop/web-front", "[0, 80]"),
-        ("http.client.request.duration traefik/traefik-1 500 shop/web-front", "[0, 80]"),
+        (
+            "http.client.request.duration ingress/nginx-1 500 shop/cart",
+            "[0, 80]",
+        ),
+        (
+            "http.client.request.duration shop/web-1 200 money/pay",
+            "[0, 80]",
+        ),
+        (
+            "http.client.request.duration traefik/traefik-1 200 shop/search-api",
+            "[0, 80]",
+        ),
+        (
+            "http.client.request.duration traefik/traefik-1 200 shop/web-front",
+            "[0, 80]",
+        ),
+        (
+            "http.client.request.duration traefik/traefik-1 500 shop/web-front",
+            "[0, 80]",
+        ),
         ("http.server.request.duration emoji/voting-1 200", "[0, 80]"),
-        ("http.server.request.duration kube-system/coredns-1", "[0, 80]"),
+        (
+            "http.server.request.duration kube-system/coredns-1",
+            "[0, 80]",
+        ),
         // The application's own histogram, not that of the proxy beside it.
         ("http.server.request.duration shop/cart-1 200", "[645, 160]"),
         ("http.server.request.duration shop/cart-1 500", "[0, 80]"),
@@ -195,7 +365,10 @@ async fn converts_exporter_series_to_measures() {
         ("k8s.container.cpu_request shop/cart-1 cart", "0.25"),
         ("k8s.container.memory_limit shop/cart-1 cart", "400.00"),
         ("k8s.container.memory_limit shop/cart-1 proxy", "100.00"),
-        ("k8s.container.ready shop/cart-1 cart CrashLoopBackOff", "0.00"),
+        (
+            "k8s.container.ready shop/cart-1 cart CrashLoopBackOff",
+            "0.00",
+        ),
         ("k8s.container.ready shop/cart-1 proxy", "1.00"),
         ("k8s.container.ready shop/db-0 db", "1.00"),
         ("k8s.container.restarts shop/cart-1 cart OOMKilled", "5.00"),
@@ -206,5 +379,10 @@ async fn converts_exporter_series_to_measures() {
         ("k8s.volume.available shop/db-0 data", "70.00"),
         ("k8s.volume.capacity shop/db-0 data", "100.00"),
     ];
-    assert_eq!(newest, expected.map(|(what, value)| (what.to_owned(), value.to_owned())).into());
+    assert_eq!(
+        newest,
+        expected
+            .map(|(what, value)| (what.to_owned(), value.to_owned()))
+            .into()
+    );
 }

@@ -11,38 +11,83 @@ use picket_core::time::Timestamp;
 
 /// Converts a response with the first measure that has this name and source.
 fn points(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> {
-    let measure = measures().into_iter().find(|measure| measure.name == name && measure.source.starts_with(source)).unwrap();
-    let mut reader = PointConverter { cluster: &"east".into(), sources: &mut RequestSources::default() };
+    let measure = measures()
+        .into_iter()
+        .find(|measure| measure.name == name && measure.source.starts_with(source))
+        .unwrap();
+    let mut reader = PointConverter {
+        cluster: &"east".into(),
+        sources: &mut RequestSources::default(),
+    };
     reader.points(&measure, series(&reply(200, answer)).unwrap())
 }
 
 #[test]
 fn prefers_exported_pod_labels() {
     let labels = r#""container":"main","exported_container":"cart","exported_namespace":"shop","exported_pod":"cart-7d4b9c6f5-x2x9k","last_terminated_reason":"OOMKilled","namespace":"monitoring","pod":"ksm-1""#;
-    let got = points("k8s.container.restarts", "kube", &matrix(labels, r#"[1797988350,"1"]"#));
+    let got = points(
+        "k8s.container.restarts",
+        "kube",
+        &matrix(labels, r#"[1797988350,"1"]"#),
+    );
     let resource = &got[0].resource;
-    assert_eq!((&resource.service, resource.pod.as_deref()), (&ServiceId::new("east", "shop", ""), Some("cart-7d4b9c6f5-x2x9k")));
-    assert_eq!(resource.attributes["k8s.container.status.last_terminated_reason"], "OOMKilled");
+    assert_eq!(
+        (&resource.service, resource.pod.as_deref()),
+        (
+            &ServiceId::new("east", "shop", ""),
+            Some("cart-7d4b9c6f5-x2x9k")
+        )
+    );
+    assert_eq!(
+        resource.attributes["k8s.container.status.last_terminated_reason"],
+        "OOMKilled"
+    );
     assert_eq!(resource.attributes["k8s.container.name"], "cart");
-    assert_eq!((got[0].at, &got[0].value), (Timestamp(1_797_988_350_000), &MetricValue::Gauge { value: 1.0 }));
+    assert_eq!(
+        (got[0].at, &got[0].value),
+        (
+            Timestamp(1_797_988_350_000),
+            &MetricValue::Gauge { value: 1.0 }
+        )
+    );
 }
 
 #[test]
 fn a_deployment_is_the_workload() {
-    let got = points("k8s.deployment.desired", "kube", &matrix(r#""deployment":"cart","namespace":"shop""#, r#"[1,"2"]"#));
-    assert_eq!(got[0].resource.service, ServiceId::new("east", "shop", "cart"));
+    let got = points(
+        "k8s.deployment.desired",
+        "kube",
+        &matrix(r#""deployment":"cart","namespace":"shop""#, r#"[1,"2"]"#),
+    );
+    assert_eq!(
+        got[0].resource.service,
+        ServiceId::new("east", "shop", "cart")
+    );
 }
 
 #[test]
 fn skips_non_finite_values() {
-    let answer = matrix(r#""namespace":"shop","pod":"db-0""#, r#"[1,"NaN"],[2,"0.2"],[3,"+Inf"]"#);
+    let answer = matrix(
+        r#""namespace":"shop","pod":"db-0""#,
+        r#"[1,"NaN"],[2,"0.2"],[3,"+Inf"]"#,
+    );
     let got = points("container.cpu.usage", "container", &answer);
-    assert_eq!(got.iter().map(|point| point.at).collect::<Vec<_>>(), [Timestamp(2_000)]);
+    assert_eq!(
+        got.iter().map(|point| point.at).collect::<Vec<_>>(),
+        [Timestamp(2_000)]
+    );
 }
 
 #[test]
 fn series_without_a_pod_or_workload_are_left_out() {
-    assert_eq!(points("container.memory.working_set", "container", &matrix(r#""namespace":"""#, r#"[1,"5"]"#)), []);
+    assert_eq!(
+        points(
+            "container.memory.working_set",
+            "container",
+            &matrix(r#""namespace":"""#, r#"[1,"5"]"#)
+        ),
+        []
+    );
 }
 
 #[test]
@@ -53,11 +98,23 @@ fn buckets_of_a_call_become_one_histogram() {
         )
     };
     let result = [one("+Inf", 10), one("100", 4), one("25", 1)].join(",");
-    let answer = format!(r#"{{"status":"success","data":{{"resultType":"matrix","result":[{result}]}}}}"#);
+    let answer =
+        format!(r#"{{"status":"success","data":{{"resultType":"matrix","result":[{result}]}}}}"#);
     let got = points("http.client.request.duration", "istio", &answer);
     assert_eq!(got.len(), 1);
-    assert_eq!((got[0].unit.as_str(), got[0].attributes["peer.service"].as_str()), ("ms", "money/pay"));
+    assert_eq!(
+        (
+            got[0].unit.as_str(),
+            got[0].attributes["peer.service"].as_str()
+        ),
+        ("ms", "money/pay")
+    );
     assert_eq!(got[0].attributes["http.response.status_code"], "500");
-    let MetricValue::Histogram { bounds, counts, .. } = &got[0].value else { panic!("{:?}", got[0].value) };
-    assert_eq!((bounds.as_slice(), counts.as_slice()), ([25.0, 100.0].as_slice(), [1, 3, 6].as_slice()));
+    let MetricValue::Histogram { bounds, counts, .. } = &got[0].value else {
+        panic!("{:?}", got[0].value)
+    };
+    assert_eq!(
+        (bounds.as_slice(), counts.as_slice()),
+        ([25.0, 100.0].as_slice(), [1, 3, 6].as_slice())
+    );
 }

@@ -60,16 +60,42 @@ impl Api {
         let endpoints = settings.aws.endpoints.clone();
         let sources = Sources::new(http.clone(), &settings.aws.credentials, &endpoints, env)?;
         let timeout = Duration::from_millis(settings.timeout_ms);
-        Ok(Self { http, credentials: Credentials::new(sources, clock), endpoints, timeout })
+        Ok(Self {
+            http,
+            credentials: Credentials::new(sources, clock),
+            endpoints,
+            timeout,
+        })
     }
 
     /// Calls an operation of ECS.
-    pub(super) async fn ecs(&self, region: &str, operation: &str, body: &Value, timing: RequestTiming) -> Result<Reply<Value>, Failure> {
+    pub(super) async fn ecs(
+        &self,
+        region: &str,
+        operation: &str,
+        body: &Value,
+        timing: RequestTiming,
+    ) -> Result<Reply<Value>, Failure> {
         let url = address(self.endpoints.ecs.as_deref(), "ecs", region);
-        let headers = [("content-type", "application/x-amz-json-1.1".to_owned()), ("x-amz-target", format!("{ECS_TARGET}.{operation}"))];
-        let reply = self.call(&url, "ecs", region, &headers, body.to_string().into_bytes(), timing).await?;
+        let headers = [
+            ("content-type", "application/x-amz-json-1.1".to_owned()),
+            ("x-amz-target", format!("{ECS_TARGET}.{operation}")),
+        ];
+        let reply = self
+            .call(
+                &url,
+                "ecs",
+                region,
+                &headers,
+                body.to_string().into_bytes(),
+                timing,
+            )
+            .await?;
         let body = serde_json::from_slice(&reply.body).map_err(|e| unreadable(operation, &e))?;
-        Ok(Reply { server_time_s: reply.server_time_s, body })
+        Ok(Reply {
+            server_time_s: reply.server_time_s,
+            body,
+        })
     }
 
     /// Calls an action of Auto Scaling. The response is XML.
@@ -81,11 +107,30 @@ impl Api {
         timing: RequestTiming,
     ) -> Result<Reply<String>, Failure> {
         let url = address(self.endpoints.autoscaling.as_deref(), "autoscaling", region);
-        let all = [&[("Action", action), ("Version", AUTOSCALING_VERSION)], parameters].concat();
-        let headers = [("content-type", "application/x-www-form-urlencoded; charset=utf-8".to_owned())];
-        let reply = self.call(&url, "autoscaling", region, &headers, super::form(&all).into_bytes(), timing).await?;
+        let all = [
+            &[("Action", action), ("Version", AUTOSCALING_VERSION)],
+            parameters,
+        ]
+        .concat();
+        let headers = [(
+            "content-type",
+            "application/x-www-form-urlencoded; charset=utf-8".to_owned(),
+        )];
+        let reply = self
+            .call(
+                &url,
+                "autoscaling",
+                region,
+                &headers,
+                super::form(&all).into_bytes(),
+                timing,
+            )
+            .await?;
         let body = String::from_utf8(reply.body).map_err(|e| unreadable(action, &e))?;
-        Ok(Reply { server_time_s: reply.server_time_s, body })
+        Ok(Reply {
+            server_time_s: reply.server_time_s,
+            body,
+        })
     }
 
     async fn call(
@@ -98,13 +143,27 @@ impl Api {
         timing: RequestTiming,
     ) -> Result<Reply<Vec<u8>>, Failure> {
         let keys = self.credentials.get().await.map_err(Failure::Local)?;
-        let unsigned = Unsigned { method: "POST", url, headers, body: &body };
-        let scope = Scope { region, service, at_s: timing.signed_s };
-        let signed =
-            signature(&unsigned, &scope, &keys).map_err(|why| Failure::Local(PortError::refused(format!("signing for {service}"), why)))?;
-        let limit = self.timeout.min(timing.until.saturating_duration_since(Instant::now()));
+        let unsigned = Unsigned {
+            method: "POST",
+            url,
+            headers,
+            body: &body,
+        };
+        let scope = Scope {
+            region,
+            service,
+            at_s: timing.signed_s,
+        };
+        let signed = signature(&unsigned, &scope, &keys).map_err(|why| {
+            Failure::Local(PortError::refused(format!("signing for {service}"), why))
+        })?;
+        let limit = self
+            .timeout
+            .min(timing.until.saturating_duration_since(Instant::now()));
         if limit.is_zero() {
-            return Err(Failure::Local(PortError::Timeout { what: format!("{service}: the deadline passed before the request was sent") }));
+            return Err(Failure::Local(PortError::Timeout {
+                what: format!("{service}: the deadline passed before the request was sent"),
+            }));
         }
         let mut request = self.http.request(Method::POST, url).body(body);
         for (name, value) in headers {
@@ -113,7 +172,11 @@ impl Api {
         for (name, value) in signed {
             request = request.header(name, value);
         }
-        let response = self.http.send(request, limit).await.map_err(Failure::TransportError)?;
+        let response = self
+            .http
+            .send(request, limit)
+            .await
+            .map_err(Failure::TransportError)?;
         if !(200..300).contains(&response.status) {
             let failure = Failure::read(&response);
             if failure.credentials_expired() {
@@ -121,8 +184,12 @@ impl Api {
             }
             return Err(failure);
         }
-        let server_time_s = date(&response).ok_or_else(|| unreadable(service, &"it has no Date header"))?;
-        Ok(Reply { server_time_s, body: response.body })
+        let server_time_s =
+            date(&response).ok_or_else(|| unreadable(service, &"it has no Date header"))?;
+        Ok(Reply {
+            server_time_s,
+            body: response.body,
+        })
     }
 }
 
@@ -141,5 +208,7 @@ fn date(response: &Response) -> Option<i64> {
 /// The request succeeded, but its response cannot be parsed, so the outcome
 /// is unknown to the caller.
 fn unreadable(what: &str, why: &dyn std::fmt::Display) -> Failure {
-    Failure::TransportError(crate::http::TransportError::Unknown(format!("cannot parse the response to {what}: {why}")))
+    Failure::TransportError(crate::http::TransportError::Unknown(format!(
+        "cannot parse the response to {what}: {why}"
+    )))
 }

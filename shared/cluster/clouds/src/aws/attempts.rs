@@ -35,20 +35,29 @@ impl Attempts {
         if tried.len() == ATTEMPTS_MAX {
             tried.pop_front();
         }
-        tried.push_back(Attempt { entry: entry.clone(), without_effect: false });
+        tried.push_back(Attempt {
+            entry: entry.clone(),
+            without_effect: false,
+        });
         true
     }
 
     /// Records that the write was not sent or was refused.
     pub(super) fn had_no_effect(&self, entry: &EntryId) {
-        if let Some(attempt) = self.lock().iter_mut().find(|attempt| attempt.entry == *entry) {
+        if let Some(attempt) = self
+            .lock()
+            .iter_mut()
+            .find(|attempt| attempt.entry == *entry)
+        {
             attempt.without_effect = true;
         }
     }
 
     /// Returns true if the claim is known to have had no effect.
     pub(super) fn is_without_effect(&self, entry: &EntryId) -> bool {
-        self.lock().iter().any(|attempt| attempt.entry == *entry && attempt.without_effect)
+        self.lock()
+            .iter()
+            .any(|attempt| attempt.entry == *entry && attempt.without_effect)
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<Attempt>> {
@@ -64,9 +73,15 @@ mod tests {
     fn records_one_attempt_per_claim() {
         let (attempts, entry) = (Attempts::default(), EntryId::from("act-1"));
         attempts.had_no_effect(&entry);
-        assert!(!attempts.is_without_effect(&entry), "the outcome of an untried claim is unknown");
+        assert!(
+            !attempts.is_without_effect(&entry),
+            "the outcome of an untried claim is unknown"
+        );
         assert!(attempts.begin(&entry));
-        assert!(!attempts.is_without_effect(&entry), "an attempt in progress may have an effect");
+        assert!(
+            !attempts.is_without_effect(&entry),
+            "an attempt in progress may have an effect"
+        );
         attempts.had_no_effect(&entry);
         assert!(attempts.is_without_effect(&entry));
         assert!(!attempts.begin(&entry));

@@ -15,33 +15,78 @@ use roxmltree::Node;
 /// Maximum number of instance refreshes to read, newest first.
 const REFRESHES_MAX: &str = "20";
 /// Final states of an instance refresh. In all other states, it is in progress.
-const FINAL_STATES: [&str; 5] = ["Successful", "Failed", "Cancelled", "RollbackSuccessful", "RollbackFailed"];
+const FINAL_STATES: [&str; 5] = [
+    "Successful",
+    "Failed",
+    "Cancelled",
+    "RollbackSuccessful",
+    "RollbackFailed",
+];
 /// Tags of groups that belong to other AWS services.
-const OWNER_TAGS: [&str; 3] = ["eks:nodegroup-name", "AmazonECSManaged", "elasticbeanstalk:environment-id"];
+const OWNER_TAGS: [&str; 3] = [
+    "eks:nodegroup-name",
+    "AmazonECSManaged",
+    "elasticbeanstalk:environment-id",
+];
 
-pub(super) async fn read(api: &Api, region: &str, group: &str, timing: RequestTiming) -> Result<Reply<Option<Reading>>, Failure> {
+pub(super) async fn read(
+    api: &Api,
+    region: &str,
+    group: &str,
+    timing: RequestTiming,
+) -> Result<Reply<Option<Reading>>, Failure> {
     let named = [("AutoScalingGroupNames.member.1", group)];
-    let groups = api.autoscaling(region, "DescribeAutoScalingGroups", &named, timing).await?;
-    let damaged = |why: String| Failure::Local(PortError::Damaged { what: format!("the Auto Scaling response for {group}"), why });
+    let groups = api
+        .autoscaling(region, "DescribeAutoScalingGroups", &named, timing)
+        .await?;
+    let damaged = |why: String| {
+        Failure::Local(PortError::Damaged {
+            what: format!("the Auto Scaling response for {group}"),
+            why,
+        })
+    };
     let reading = group_of(&groups.body, group).map_err(damaged)?;
-    let Some(mut reading) = reading else { return Ok(Reply { server_time_s: groups.server_time_s, body: None }) };
-    let asked = [("AutoScalingGroupName", group), ("MaxRecords", REFRESHES_MAX)];
-    let refreshes = api.autoscaling(region, "DescribeInstanceRefreshes", &asked, timing).await?;
+    let Some(mut reading) = reading else {
+        return Ok(Reply {
+            server_time_s: groups.server_time_s,
+            body: None,
+        });
+    };
+    let asked = [
+        ("AutoScalingGroupName", group),
+        ("MaxRecords", REFRESHES_MAX),
+    ];
+    let refreshes = api
+        .autoscaling(region, "DescribeInstanceRefreshes", &asked, timing)
+        .await?;
     let (newest, in_progress) = newest_refresh(&refreshes.body).map_err(damaged)?;
     reading.snapshot.rollout = newest;
     reading.snapshot.busy = in_progress.then(|| "an instance refresh is in progress".to_owned());
     // Use the earlier time, because both responses were valid by then.
-    Ok(Reply { server_time_s: groups.server_time_s.min(refreshes.server_time_s), body: Some(reading) })
+    Ok(Reply {
+        server_time_s: groups.server_time_s.min(refreshes.server_time_s),
+        body: Some(reading),
+    })
 }
 
 fn group_of(body: &str, name: &str) -> Result<Option<Reading>, String> {
     let document = xml::document(body)?;
-    let result = xml::find_descendant(&document, "DescribeAutoScalingGroupsResult").ok_or("it is not a list of groups")?;
+    let result = xml::find_descendant(&document, "DescribeAutoScalingGroupsResult")
+        .ok_or("it is not a list of groups")?;
     let mut groups = xml::members(result, "AutoScalingGroups");
-    let Some(group) = groups.find(|group| xml::text(*group, "AutoScalingGroupName") == Some(name)) else { return Ok(None) };
+    let Some(group) = groups.find(|group| xml::text(*group, "AutoScalingGroupName") == Some(name))
+    else {
+        return Ok(None);
+    };
     let number = |what: &str| xml::number(group, what).ok_or_else(|| format!("{what} is missing"));
-    let tags: Vec<_> =
-        xml::members(group, "Tags").filter_map(|tag| Some((xml::text(tag, "Key")?, xml::text(tag, "Value").unwrap_or_default()))).collect();
+    let tags: Vec<_> = xml::members(group, "Tags")
+        .filter_map(|tag| {
+            Some((
+                xml::text(tag, "Key")?,
+                xml::text(tag, "Value").unwrap_or_default(),
+            ))
+        })
+        .collect();
     let stamp = Stamp::of(tags.iter().copied());
     let size = number("DesiredCapacity")?;
     let snapshot = Snapshot {
@@ -62,7 +107,11 @@ fn group_of(body: &str, name: &str) -> Result<Option<Reading>, String> {
         action_id: stamp.action_id,
         token: stamp.token,
     };
-    Ok(Some(Reading { snapshot, fence: stamp.fence, seen: stamp.seen }))
+    Ok(Some(Reading {
+        snapshot,
+        fence: stamp.fence,
+        seen: stamp.seen,
+    }))
 }
 
 fn unmanaged_reason(group: Node<'_, '_>, tags: &[(&str, &str)], stamp: &Stamp) -> Option<String> {
@@ -73,19 +122,27 @@ fn unmanaged_reason(group: Node<'_, '_>, tags: &[(&str, &str)], stamp: &Stamp) -
         return Some(format!("it belongs to another service of AWS (tag {key})"));
     }
     // AWS sets the status only while it deletes the group.
-    xml::text(group, "Status").filter(|status| !status.is_empty()).map(|status| format!("its status is {}", sanitize(status)))
+    xml::text(group, "Status")
+        .filter(|status| !status.is_empty())
+        .map(|status| format!("its status is {}", sanitize(status)))
 }
 
 /// Returns why the group does not follow its desired size: launching or terminating is suspended.
 fn suspended(group: Node<'_, '_>) -> Option<String> {
-    let mut names = xml::members(group, "SuspendedProcesses").filter_map(|process| xml::text(process, "ProcessName"));
-    names.find(|name| matches!(*name, "Launch" | "Terminate")).map(|name| format!("its process {name} is suspended"))
+    let mut names = xml::members(group, "SuspendedProcesses")
+        .filter_map(|process| xml::text(process, "ProcessName"));
+    names
+        .find(|name| matches!(*name, "Launch" | "Terminate"))
+        .map(|name| format!("its process {name} is suspended"))
 }
 
 fn template(group: Node<'_, '_>) -> Option<String> {
     let launch = xml::child(group, "LaunchTemplate").or_else(|| {
         let policy = xml::child(group, "MixedInstancesPolicy")?;
-        xml::child(xml::child(policy, "LaunchTemplate")?, "LaunchTemplateSpecification")
+        xml::child(
+            xml::child(policy, "LaunchTemplate")?,
+            "LaunchTemplateSpecification",
+        )
     });
     match launch {
         Some(launch) => {
@@ -100,13 +157,16 @@ fn template(group: Node<'_, '_>) -> Option<String> {
 /// a start time counts as the newest.
 fn newest_refresh(body: &str) -> Result<(Option<String>, bool), String> {
     let document = xml::document(body)?;
-    let result = xml::find_descendant(&document, "DescribeInstanceRefreshesResult").ok_or("it is not a list of refreshes")?;
+    let result = xml::find_descendant(&document, "DescribeInstanceRefreshesResult")
+        .ok_or("it is not a list of refreshes")?;
     let mut all = Vec::new();
     let mut in_progress = false;
     for refresh in xml::members(result, "InstanceRefreshes") {
         let id = xml::text(refresh, "InstanceRefreshId").ok_or("a refresh has no id")?;
-        in_progress |= !xml::text(refresh, "Status").is_some_and(|status| FINAL_STATES.contains(&status));
-        let started = xml::text(refresh, "StartTime").and_then(|at| at.parse::<jiff::Timestamp>().ok());
+        in_progress |=
+            !xml::text(refresh, "Status").is_some_and(|status| FINAL_STATES.contains(&status));
+        let started =
+            xml::text(refresh, "StartTime").and_then(|at| at.parse::<jiff::Timestamp>().ok());
         all.push((started.unwrap_or(jiff::Timestamp::MAX), id));
     }
     // For equal times, keep the order of AWS, which is newest first.
@@ -123,7 +183,9 @@ pub(super) async fn tag(
 ) -> Result<(), Failure> {
     let mut parameters = Vec::new();
     for (i, (key, value)) in tags.iter().enumerate() {
-        let mut put = |field: &str, value: &str| parameters.push((format!("Tags.member.{}.{field}", i + 1), value.to_owned()));
+        let mut put = |field: &str, value: &str| {
+            parameters.push((format!("Tags.member.{}.{field}", i + 1), value.to_owned()))
+        };
         put("ResourceId", group);
         put("ResourceType", "auto-scaling-group");
         put("Key", key);
@@ -131,8 +193,13 @@ pub(super) async fn tag(
         // Tag only the group, not its instances.
         put("PropagateAtLaunch", "false");
     }
-    let parameters: Vec<_> = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-    api.autoscaling(region, "CreateOrUpdateTags", &parameters, timing).await.map(drop)
+    let parameters: Vec<_> = parameters
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()))
+        .collect();
+    api.autoscaling(region, "CreateOrUpdateTags", &parameters, timing)
+        .await
+        .map(drop)
 }
 
 pub(super) async fn change(
@@ -147,8 +214,14 @@ pub(super) async fn change(
     match change {
         Change::Size(size) => {
             let size = size.to_string();
-            let parameters = [named, ("DesiredCapacity", &size), ("HonorCooldown", "false")];
-            api.autoscaling(region, "SetDesiredCapacity", &parameters, timing).await.map(|_| None)
+            let parameters = [
+                named,
+                ("DesiredCapacity", &size),
+                ("HonorCooldown", "false"),
+            ];
+            api.autoscaling(region, "SetDesiredCapacity", &parameters, timing)
+                .await
+                .map(|_| None)
         }
         Change::Restart => {
             let healthy = min_healthy_percentage.to_string();
@@ -162,12 +235,18 @@ pub(super) async fn change(
                 // Only Picket may undo the action, with a permit.
                 ("Preferences.AutoRollback", "false"),
             ];
-            let reply = api.autoscaling(region, "StartInstanceRefresh", &parameters, timing).await?;
+            let reply = api
+                .autoscaling(region, "StartInstanceRefresh", &parameters, timing)
+                .await?;
             let id = xml::document(&reply.body).ok().and_then(|document| {
                 let result = xml::find_descendant(&document, "StartInstanceRefreshResult")?;
                 xml::text(result, "InstanceRefreshId").map(str::to_owned)
             });
-            let unknown = || Failure::TransportError(crate::http::TransportError::Unknown("the refresh has no id".to_owned()));
+            let unknown = || {
+                Failure::TransportError(crate::http::TransportError::Unknown(
+                    "the refresh has no id".to_owned(),
+                ))
+            };
             id.map(Some).ok_or_else(unknown)
         }
     }
@@ -176,9 +255,14 @@ pub(super) async fn change(
 /// Counts healthy instances in service.
 fn in_service(group: Node<'_, '_>) -> u32 {
     let serves = |instance: &Node<'_, '_>| {
-        xml::text(*instance, "LifecycleState") == Some("InService") && xml::text(*instance, "HealthStatus") == Some("Healthy")
+        xml::text(*instance, "LifecycleState") == Some("InService")
+            && xml::text(*instance, "HealthStatus") == Some("Healthy")
     };
-    xml::members(group, "Instances").filter(serves).count().try_into().unwrap_or(u32::MAX)
+    xml::members(group, "Instances")
+        .filter(serves)
+        .count()
+        .try_into()
+        .unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
@@ -191,20 +275,38 @@ mod tests {
         </DescribeAutoScalingGroupsResponse>";
 
     fn group(more: &str) -> Snapshot {
-        group_of(&GROUP.replace("MORE", more), "web").unwrap().unwrap().snapshot
+        group_of(&GROUP.replace("MORE", more), "web")
+            .unwrap()
+            .unwrap()
+            .snapshot
     }
 
     #[test]
     fn parses_group() {
-        let read = group("<LaunchTemplate><LaunchTemplateId>lt-1</LaunchTemplateId><Version>4</Version></LaunchTemplate>");
-        assert_eq!((read.size, read.size_min, read.size_max, read.kept), (3, Some(1), Some(10), Some(2)));
+        let read = group(
+            "<LaunchTemplate><LaunchTemplateId>lt-1</LaunchTemplateId><Version>4</Version></LaunchTemplate>",
+        );
+        assert_eq!(
+            (read.size, read.size_min, read.size_max, read.kept),
+            (3, Some(1), Some(10), Some(2))
+        );
         assert_eq!(read.template.as_deref(), Some("lt-1@4"));
         assert_eq!(read.running, Some(0), "it names no instance");
         let instance = |state: &str, health: &str| {
-            format!("<member><LifecycleState>{state}</LifecycleState><HealthStatus>{health}</HealthStatus></member>")
+            format!(
+                "<member><LifecycleState>{state}</LifecycleState><HealthStatus>{health}</HealthStatus></member>"
+            )
         };
-        let instances = [instance("InService", "Healthy"), instance("InService", "Unhealthy"), instance("Pending", "Healthy")].concat();
-        assert_eq!(group(&format!("<Instances>{instances}</Instances>")).running, Some(1));
+        let instances = [
+            instance("InService", "Healthy"),
+            instance("InService", "Unhealthy"),
+            instance("Pending", "Healthy"),
+        ]
+        .concat();
+        assert_eq!(
+            group(&format!("<Instances>{instances}</Instances>")).running,
+            Some(1)
+        );
         assert_eq!((read.hands_off, read.size_is_held), (None, None));
         assert_eq!(group_of(&GROUP.replace("MORE", ""), "other"), Ok(None));
         assert!(group_of("<a/>", "web").is_err());
@@ -212,10 +314,24 @@ mod tests {
 
     #[test]
     fn detects_unmanaged_and_suspended_groups() {
-        let tag = |key: &str, value: &str| format!("<Tags><member><Key>{key}</Key><Value>{value}</Value></member></Tags>");
-        assert!(group(&tag("eks:nodegroup-name", "apps")).hands_off.is_some());
-        assert!(group(&tag("picket.dev/managed", "false")).hands_off.is_some());
-        assert!(group("<Status>Delete in progress</Status>").hands_off.is_some());
+        let tag = |key: &str, value: &str| {
+            format!("<Tags><member><Key>{key}</Key><Value>{value}</Value></member></Tags>")
+        };
+        assert!(
+            group(&tag("eks:nodegroup-name", "apps"))
+                .hands_off
+                .is_some()
+        );
+        assert!(
+            group(&tag("picket.dev/managed", "false"))
+                .hands_off
+                .is_some()
+        );
+        assert!(
+            group("<Status>Delete in progress</Status>")
+                .hands_off
+                .is_some()
+        );
         let suspended = "<SuspendedProcesses><member><ProcessName>Launch</ProcessName></member></SuspendedProcesses>";
         assert!(group(suspended).size_is_held.is_some());
     }
@@ -228,16 +344,28 @@ mod tests {
             )
         };
         let member = |id: &str, status: &str, start: &str| {
-            format!("<member><InstanceRefreshId>{id}</InstanceRefreshId><Status>{status}</Status>{start}</member>")
+            format!(
+                "<member><InstanceRefreshId>{id}</InstanceRefreshId><Status>{status}</Status>{start}</member>"
+            )
         };
         let at = |time: &str| format!("<StartTime>{time}</StartTime>");
         assert_eq!(newest_refresh(&list("")), Ok((None, false)));
-        let two = [member("a", "Successful", &at("2026-01-01T00:00:00Z")), member("b", "Failed", &at("2026-01-02T00:00:00Z"))].concat();
+        let two = [
+            member("a", "Successful", &at("2026-01-01T00:00:00Z")),
+            member("b", "Failed", &at("2026-01-02T00:00:00Z")),
+        ]
+        .concat();
         assert_eq!(newest_refresh(&list(&two)), Ok((Some("b".into()), false)));
         let pending = format!("{two}{}", member("c", "Pending", ""));
-        assert_eq!(newest_refresh(&list(&pending)), Ok((Some("c".into()), true)));
-        let equal =
-            [member("x", "Successful", &at("2026-01-01T00:00:00Z")), member("y", "Successful", &at("2026-01-01T00:00:00Z"))].concat();
+        assert_eq!(
+            newest_refresh(&list(&pending)),
+            Ok((Some("c".into()), true))
+        );
+        let equal = [
+            member("x", "Successful", &at("2026-01-01T00:00:00Z")),
+            member("y", "Successful", &at("2026-01-01T00:00:00Z")),
+        ]
+        .concat();
         assert_eq!(newest_refresh(&list(&equal)), Ok((Some("x".into()), false)));
     }
 }

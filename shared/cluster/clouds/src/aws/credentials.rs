@@ -35,7 +35,11 @@ impl std::fmt::Debug for Credentials {
 
 impl Credentials {
     pub(super) fn new(sources: Sources, clock: Arc<dyn Clock>) -> Self {
-        Self { sources, cached: Mutex::new(None), clock }
+        Self {
+            sources,
+            cached: Mutex::new(None),
+            clock,
+        }
     }
 
     /// Returns the credentials. If new ones are needed, one caller fetches
@@ -43,15 +47,24 @@ impl Credentials {
     pub(super) async fn get(&self) -> PortResult<Keys> {
         let mut cached = self.cached.lock().await;
         let now = self.clock.now_s();
-        if let Some(keys) = cached.as_ref().filter(|keys| keys.expires_s.is_none_or(|expires| expires - REFRESH_MARGIN_S > now)) {
+        if let Some(keys) = cached.as_ref().filter(|keys| {
+            keys.expires_s
+                .is_none_or(|expires| expires - REFRESH_MARGIN_S > now)
+        }) {
             return Ok(keys.clone());
         }
         match self.sources.fetch().await {
             Ok(keys) => Ok(cached.insert(keys).clone()),
             // Keep using the old credentials until they expire.
-            Err(why) => match cached.as_ref().filter(|keys| keys.expires_s.is_none_or(|expires| expires > now)) {
+            Err(why) => match cached
+                .as_ref()
+                .filter(|keys| keys.expires_s.is_none_or(|expires| expires > now))
+            {
                 Some(keys) => Ok(keys.clone()),
-                None => Err(PortError::Unavailable { what: "AWS credentials".to_owned(), why }),
+                None => Err(PortError::Unavailable {
+                    what: "AWS credentials".to_owned(),
+                    why,
+                }),
             },
         }
     }

@@ -20,34 +20,63 @@ pub(super) async fn read(
 ) -> Result<Reply<Option<Reading>>, Failure> {
     let body = json!({"cluster": cluster, "services": [service], "include": ["TAGS"]});
     let reply = api.ecs(region, "DescribeServices", &body, timing).await?;
-    let found = reply.body["services"].as_array().and_then(|services| services.first());
+    let found = reply.body["services"]
+        .as_array()
+        .and_then(|services| services.first());
     let reading = match found.filter(|service| service["status"] != "INACTIVE") {
         Some(found) => Some(reading(found).map_err(|why| Failure::Local(damaged(service, &why)))?),
         None => None,
     };
-    Ok(Reply { server_time_s: reply.server_time_s, body: reading })
+    Ok(Reply {
+        server_time_s: reply.server_time_s,
+        body: reading,
+    })
 }
 
 fn damaged(service: &str, why: &str) -> PortError {
-    PortError::Damaged { what: format!("the ECS response for {service}"), why: why.to_owned() }
+    PortError::Damaged {
+        what: format!("the ECS response for {service}"),
+        why: why.to_owned(),
+    }
 }
 
 fn reading(service: &Value) -> Result<Reading, String> {
     let text = |value: &Value| value.as_str().map(str::to_owned);
-    let size = service["desiredCount"].as_u64().and_then(|n| u32::try_from(n).ok()).ok_or("desiredCount is missing")?;
-    let tags = service["tags"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let stamp = Stamp::of(tags.iter().filter_map(|tag| Some((tag["key"].as_str()?, tag["value"].as_str()?))));
-    let deployments = service["deployments"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let primary = deployments.iter().find(|deployment| deployment["status"] == "PRIMARY");
-    let in_progress = deployments.len() > 1 || primary.is_some_and(|deployment| deployment["rolloutState"] == "IN_PROGRESS");
+    let size = service["desiredCount"]
+        .as_u64()
+        .and_then(|n| u32::try_from(n).ok())
+        .ok_or("desiredCount is missing")?;
+    let tags = service["tags"]
+        .as_array()
+        .map(Vec::as_slice)
+        .unwrap_or_default();
+    let stamp = Stamp::of(
+        tags.iter()
+            .filter_map(|tag| Some((tag["key"].as_str()?, tag["value"].as_str()?))),
+    );
+    let deployments = service["deployments"]
+        .as_array()
+        .map(Vec::as_slice)
+        .unwrap_or_default();
+    let primary = deployments
+        .iter()
+        .find(|deployment| deployment["status"] == "PRIMARY");
+    let in_progress = deployments.len() > 1
+        || primary.is_some_and(|deployment| deployment["rolloutState"] == "IN_PROGRESS");
     let status = service["status"].as_str().unwrap_or_default();
-    let controller = service.pointer("/deploymentController/type").and_then(Value::as_str).unwrap_or("ECS");
+    let controller = service
+        .pointer("/deploymentController/type")
+        .and_then(Value::as_str)
+        .unwrap_or("ECS");
     let hands_off = if stamp.unmanaged {
         Some(format!("it is tagged {}=false", super::stamp::MANAGED))
     } else if status != "ACTIVE" {
         Some(format!("it is {}", sanitize(status)))
     } else if controller != "ECS" {
-        Some(format!("its deployments are made by {}", sanitize(controller)))
+        Some(format!(
+            "its deployments are made by {}",
+            sanitize(controller)
+        ))
     } else {
         None
     };
@@ -55,7 +84,9 @@ fn reading(service: &Value) -> Result<Reading, String> {
     let snapshot = Snapshot {
         id: text(&service["serviceArn"]).ok_or("serviceArn is missing")?,
         size,
-        running: service["runningCount"].as_u64().and_then(|n| u32::try_from(n).ok()),
+        running: service["runningCount"]
+            .as_u64()
+            .and_then(|n| u32::try_from(n).ok()),
         size_min: None,
         size_max: None,
         rollout: primary.and_then(|deployment| text(&deployment["id"])),
@@ -68,12 +99,19 @@ fn reading(service: &Value) -> Result<Reading, String> {
         action_id: stamp.action_id,
         token: stamp.token,
     };
-    Ok(Reading { snapshot, fence: stamp.fence, seen: stamp.seen })
+    Ok(Reading {
+        snapshot,
+        fence: stamp.fence,
+        seen: stamp.seen,
+    })
 }
 
 /// Returns the percentage of tasks that a deployment keeps running. AWS's default is 100.
 fn healthy_percent(service: &Value) -> u64 {
-    service.pointer("/deploymentConfiguration/minimumHealthyPercent").and_then(Value::as_u64).map_or(100, |percent| percent.min(100))
+    service
+        .pointer("/deploymentConfiguration/minimumHealthyPercent")
+        .and_then(Value::as_u64)
+        .map_or(100, |percent| percent.min(100))
 }
 
 /// Returns the number of tasks that a deployment keeps running.
@@ -89,13 +127,32 @@ fn restart_blocker(service: &Value, size: u32) -> Option<String> {
     let down = size.saturating_sub(min_running(service, size));
     let reserved = size.div_ceil(4).max(1);
     (down > reserved).then(|| {
-        format!("its minimumHealthyPercent of {healthy} would take down {down} of {size} tasks at the same time, and {reserved} are reserved for a restart")
+        format!(
+            "its minimumHealthyPercent of {healthy} would take down {down} of {size} tasks at the \
+             same time, and {reserved} are reserved for a restart"
+        )
     })
 }
 
-pub(super) async fn tag(api: &Api, region: &str, arn: &str, tags: &[(&'static str, String)], timing: RequestTiming) -> Result<(), Failure> {
-    let tags: Vec<_> = tags.iter().map(|(key, value)| json!({"key": key, "value": value})).collect();
-    api.ecs(region, "TagResource", &json!({"resourceArn": arn, "tags": tags}), timing).await.map(drop)
+pub(super) async fn tag(
+    api: &Api,
+    region: &str,
+    arn: &str,
+    tags: &[(&'static str, String)],
+    timing: RequestTiming,
+) -> Result<(), Failure> {
+    let tags: Vec<_> = tags
+        .iter()
+        .map(|(key, value)| json!({"key": key, "value": value}))
+        .collect();
+    api.ecs(
+        region,
+        "TagResource",
+        &json!({"resourceArn": arn, "tags": tags}),
+        timing,
+    )
+    .await
+    .map(drop)
 }
 
 pub(super) async fn change(
@@ -112,9 +169,18 @@ pub(super) async fn change(
         Change::Restart => body["forceNewDeployment"] = json!(true),
     }
     let reply = api.ecs(region, "UpdateService", &body, timing).await?;
-    let deployments = reply.body.pointer("/service/deployments").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    let primary = deployments.iter().find(|deployment| deployment["status"] == "PRIMARY");
-    Ok(primary.and_then(|deployment| deployment["id"].as_str()).map(str::to_owned))
+    let deployments = reply
+        .body
+        .pointer("/service/deployments")
+        .and_then(Value::as_array)
+        .map(Vec::as_slice)
+        .unwrap_or_default();
+    let primary = deployments
+        .iter()
+        .find(|deployment| deployment["status"] == "PRIMARY");
+    Ok(primary
+        .and_then(|deployment| deployment["id"].as_str())
+        .map(str::to_owned))
 }
 
 #[cfg(test)]
@@ -130,8 +196,14 @@ mod tests {
     #[test]
     fn parses_idle_service() {
         let reading = reading(&service()).unwrap();
-        assert_eq!((reading.snapshot.size, reading.snapshot.rollout.as_deref()), (3, Some("ecs-svc/1")));
-        assert_eq!((reading.snapshot.busy, reading.snapshot.hands_off), (None, None));
+        assert_eq!(
+            (reading.snapshot.size, reading.snapshot.rollout.as_deref()),
+            (3, Some("ecs-svc/1"))
+        );
+        assert_eq!(
+            (reading.snapshot.busy, reading.snapshot.hands_off),
+            (None, None)
+        );
         assert_eq!(reading.fence, Some(picket_core::scope::FencingToken(9)));
     }
 
@@ -142,24 +214,68 @@ mod tests {
             *service.pointer_mut(pointer).unwrap() = value;
             reading(&service).unwrap().snapshot
         };
-        assert!(with("/deployments/0/rolloutState", json!("IN_PROGRESS")).busy.is_some());
-        assert!(with("/deployments", json!([{"status": "PRIMARY"}, {"status": "ACTIVE"}])).busy.is_some());
-        assert!(with("/deploymentController/type", json!("CODE_DEPLOY")).hands_off.is_some());
+        assert!(
+            with("/deployments/0/rolloutState", json!("IN_PROGRESS"))
+                .busy
+                .is_some()
+        );
+        assert!(
+            with(
+                "/deployments",
+                json!([{"status": "PRIMARY"}, {"status": "ACTIVE"}])
+            )
+            .busy
+            .is_some()
+        );
+        assert!(
+            with("/deploymentController/type", json!("CODE_DEPLOY"))
+                .hands_off
+                .is_some()
+        );
         assert!(with("/status", json!("DRAINING")).hands_off.is_some());
-        assert!(with("/tags", json!([{"key": "picket.dev/managed", "value": "false"}])).hands_off.is_some());
-        assert!(with("/schedulingStrategy", json!("DAEMON")).size_is_held.is_some());
+        assert!(
+            with(
+                "/tags",
+                json!([{"key": "picket.dev/managed", "value": "false"}])
+            )
+            .hands_off
+            .is_some()
+        );
+        assert!(
+            with("/schedulingStrategy", json!("DAEMON"))
+                .size_is_held
+                .is_some()
+        );
         assert!(reading(&json!({"serviceArn": "a"})).is_err());
     }
 
     #[test]
     fn a_restart_takes_down_a_quarter_at_most() {
-        let service = |healthy: u64| json!({"deploymentConfiguration": {"minimumHealthyPercent": healthy}});
-        for (healthy, size, fits) in
-            [(100, 8, true), (75, 8, true), (74, 8, true), (50, 8, false), (0, 1, true), (0, 2, false), (200, 3, true)]
-        {
-            assert_eq!(restart_blocker(&service(healthy), size).is_none(), fits, "{healthy} % of {size}");
+        let service =
+            |healthy: u64| json!({"deploymentConfiguration": {"minimumHealthyPercent": healthy}});
+        for (healthy, size, fits) in [
+            (100, 8, true),
+            (75, 8, true),
+            (74, 8, true),
+            (50, 8, false),
+            (0, 1, true),
+            (0, 2, false),
+            (200, 3, true),
+        ] {
+            assert_eq!(
+                restart_blocker(&service(healthy), size).is_none(),
+                fits,
+                "{healthy} % of {size}"
+            );
         }
-        assert_eq!((restart_blocker(&json!({}), 3), min_running(&json!({}), 3)), (None, 3), "AWS's own default is 100 %");
-        assert_eq!((min_running(&service(50), 3), min_running(&service(0), 1)), (2, 0));
+        assert_eq!(
+            (restart_blocker(&json!({}), 3), min_running(&json!({}), 3)),
+            (None, 3),
+            "AWS's own default is 100 %"
+        );
+        assert_eq!(
+            (min_running(&service(50), 3), min_running(&service(0), 1)),
+            (2, 0)
+        );
     }
 }

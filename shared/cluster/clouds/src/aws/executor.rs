@@ -43,8 +43,14 @@ impl Aws {
     ///
     /// # Errors
     /// Returns an error if the environment lacks the credentials that the settings name.
-    pub(crate) fn new(http: Http, settings: &CloudSettings, clock: Arc<dyn Clock>) -> Result<Self, CloudError> {
-        let api = Api::new(http, settings, clock.clone(), &|name| std::env::var(name).ok())?;
+    pub(crate) fn new(
+        http: Http,
+        settings: &CloudSettings,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, CloudError> {
+        let api = Api::new(http, settings, clock.clone(), &|name| {
+            std::env::var(name).ok()
+        })?;
         Ok(Self {
             api: Arc::new(api),
             attempts: Arc::default(),
@@ -59,12 +65,20 @@ impl Aws {
     /// Returns `None` if the target belongs to another cloud.
     pub(crate) fn target(&self, target: &CloudTarget) -> Option<AwsTarget> {
         let resource = Resource::of(target, self.min_healthy_percentage)?;
-        Some(AwsTarget { aws: self.clone(), at: object(target), target: target.clone(), resource })
+        Some(AwsTarget {
+            aws: self.clone(),
+            at: object(target),
+            target: target.clone(),
+            resource,
+        })
     }
 
     /// Returns the current time for signing a read or a fence.
     pub(super) fn timing(&self) -> RequestTiming {
-        RequestTiming { signed_s: self.clock.now_s(), until: Instant::now() + self.write_timeout }
+        RequestTiming {
+            signed_s: self.clock.now_s(),
+            until: Instant::now() + self.write_timeout,
+        }
     }
 }
 
@@ -80,15 +94,28 @@ pub(crate) struct AwsTarget {
 impl AwsTarget {
     /// Reads the resource. Returns it with the time on AWS's clock, or `None` if it does not exist.
     pub(super) async fn read(&self, timing: RequestTiming) -> PortResult<(Option<Reading>, i64)> {
-        let reply = self.resource.read(&self.aws.api, timing).await.map_err(|e| self.error(e, Call::Read))?;
+        let reply = self
+            .resource
+            .read(&self.aws.api, timing)
+            .await
+            .map_err(|e| self.error(e, Call::Read))?;
         Ok((reply.body, reply.server_time_s))
     }
 
     pub(crate) async fn snapshot(&self) -> PortResult<Option<Snapshot>> {
-        Ok(self.read(self.aws.timing()).await?.0.map(|reading| reading.snapshot))
+        Ok(self
+            .read(self.aws.timing())
+            .await?
+            .0
+            .map(|reading| reading.snapshot))
     }
 
-    pub(super) async fn tag(&self, id: &str, tags: &[(&'static str, String)], timing: RequestTiming) -> Result<(), Failure> {
+    pub(super) async fn tag(
+        &self,
+        id: &str,
+        tags: &[(&'static str, String)],
+        timing: RequestTiming,
+    ) -> Result<(), Failure> {
         self.resource.tag(&self.aws.api, id, tags, timing).await
     }
 
@@ -97,27 +124,46 @@ impl AwsTarget {
     }
 
     fn change_of(&self, work: &Work, reading: &Reading) -> PortResult<Change> {
-        plan::change(work, &self.at, &self.target, &reading.snapshot).map_err(|why| refused(&self.at, why))
+        plan::change(work, &self.at, &self.target, &reading.snapshot)
+            .map_err(|why| refused(&self.at, why))
     }
 
     fn reading_of(&self, before: &TargetSnapshot) -> PortResult<Reading> {
         if before.object != self.at {
-            return Err(refused(&self.at, "the prepared state belongs to another object"));
+            return Err(refused(
+                &self.at,
+                "the prepared state belongs to another object",
+            ));
         }
-        serde_json::from_value(before.content.clone())
-            .map_err(|e| PortError::Damaged { what: format!("the prepared state of {}", label(&self.at)), why: e.to_string() })
+        serde_json::from_value(before.content.clone()).map_err(|e| PortError::Damaged {
+            what: format!("the prepared state of {}", label(&self.at)),
+            why: e.to_string(),
+        })
     }
 
     pub(crate) async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let (reading, _) = self.read(self.aws.timing()).await?;
-        let reading = reading.ok_or_else(|| PortError::NotFound { what: label(&self.at) })?;
+        let reading = reading.ok_or_else(|| PortError::NotFound {
+            what: label(&self.at),
+        })?;
         self.change_of(work, &reading)?;
-        let content = serde_json::to_value(&reading).map_err(|e| refused(&self.at, e.to_string()))?;
+        let content =
+            serde_json::to_value(&reading).map_err(|e| refused(&self.at, e.to_string()))?;
         let (resource_version, token) = (reading.version(), stamp::highest(&reading));
-        Ok(TargetSnapshot { object: self.at.clone(), resource_version, token, content })
+        Ok(TargetSnapshot {
+            object: self.at.clone(),
+            resource_version,
+            token,
+            content,
+        })
     }
 
-    pub(crate) async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
+    pub(crate) async fn execute(
+        &self,
+        claimed: &ClaimedAction,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Receipt> {
         let entry = claimed.entry();
         if !self.aws.attempts.begin(entry) {
             return Err(refused(&self.at, "this claim was already attempted"));
@@ -152,9 +198,12 @@ impl AwsTarget {
         let timing = self.aws.timing();
         self.compare(timing, &before.resource_version).await?;
         let act = stamp::action_tags(entry, token);
-        self.tag(&reading.snapshot.id, &act, timing).await.map_err(|e| self.error(e, Call::Write))?;
+        self.tag(&reading.snapshot.id, &act, timing)
+            .await
+            .map_err(|e| self.error(e, Call::Write))?;
         let mut stamped = reading.clone();
-        (stamped.snapshot.action_id, stamped.snapshot.token) = (Some(entry.to_string()), Some(token));
+        (stamped.snapshot.action_id, stamped.snapshot.token) =
+            (Some(entry.to_string()), Some(token));
         self.compare(timing, &stamped.version()).await?;
         *effect_sent = true;
         let rollout = match self.resource.change(&self.aws.api, change, timing).await {
@@ -180,15 +229,27 @@ impl AwsTarget {
             return Err(self.clock_skew_error(timing, server_time_s));
         }
         match current {
-            None => Err(PortError::NotFound { what: label(&self.at) }),
+            None => Err(PortError::NotFound {
+                what: label(&self.at),
+            }),
             Some(current) if current.version() != version || current.snapshot.busy.is_some() => {
-                Err(PortError::Conflict { what: label(&self.at) })
+                Err(PortError::Conflict {
+                    what: label(&self.at),
+                })
             }
             Some(_) => Ok(()),
         }
     }
 
-    fn receipt(&self, entry: &EntryId, read: &Reading, change: Change, made: &Reading, before: &TargetSnapshot, now: Timestamp) -> Receipt {
+    fn receipt(
+        &self,
+        entry: &EntryId,
+        read: &Reading,
+        change: Change,
+        made: &Reading,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> Receipt {
         plan::receipt(AppliedChange {
             at: &self.at,
             entry,
@@ -217,21 +278,35 @@ impl AwsTarget {
             let timing = self.aws.timing();
             let (current, server_time_s) = self.read(timing).await?;
             let Some(current) = current else {
-                return Ok(Proof::Neither(format!("{} does not exist any more", label(&self.at))));
+                return Ok(Proof::Neither(format!(
+                    "{} does not exist any more",
+                    label(&self.at)
+                )));
             };
             let has_stamp = current.snapshot.action_id.as_deref() == Some(entry.as_str());
-            if !known_absent && has_stamp && plan::shows_effect(change, &read.snapshot, &current.snapshot) {
-                return Ok(Proof::Effect(self.receipt(entry, &read, change, &current, before, now)));
+            if !known_absent
+                && has_stamp
+                && plan::shows_effect(change, &read.snapshot, &current.snapshot)
+            {
+                return Ok(Proof::Effect(
+                    self.receipt(entry, &read, change, &current, before, now),
+                ));
             }
             if known_absent && current.fence >= Some(needed) {
                 return Ok(Proof::Absence);
             }
-            match self.step(needed, &current, server_time_s, timing, &mut patience_s).await? {
+            match self
+                .step(needed, &current, server_time_s, timing, &mut patience_s)
+                .await?
+            {
                 Step::Again => {}
                 Step::Passed => return Ok(self.conclude(entry, change, &read, &current)),
                 // `Unavailable` would make the caller retry at once and delay its other work.
                 Step::NotYet(left_s) => {
-                    let why = format!("the outcome is not known yet: a write signed before the fence may still land for {left_s} s");
+                    let why = format!(
+                        "the outcome is not known yet: a write signed before the fence may still \
+                         land for {left_s} s"
+                    );
                     return Err(refused(&self.at, why));
                 }
             }
@@ -240,14 +315,26 @@ impl AwsTarget {
     }
 
     /// Decides the outcome once nothing of the claim can land any more.
-    fn conclude(&self, entry: &EntryId, change: Change, read: &Reading, current: &Reading) -> Proof {
+    fn conclude(
+        &self,
+        entry: &EntryId,
+        change: Change,
+        read: &Reading,
+        current: &Reading,
+    ) -> Proof {
         let (was, is) = (&read.snapshot, &current.snapshot);
         if is.action_id.as_deref() == Some(entry.as_str()) {
             // The stamp was written before the change, so the change may or may not have landed.
-            return if change == Change::Restart && self.resource.keeps_rollouts() && is.rollout == was.rollout {
+            return if change == Change::Restart
+                && self.resource.keeps_rollouts()
+                && is.rollout == was.rollout
+            {
                 Proof::Absence
             } else {
-                Proof::Neither(format!("{} has this action's stamp but does not show its change", label(&self.at)))
+                Proof::Neither(format!(
+                    "{} has this action's stamp but does not show its change",
+                    label(&self.at)
+                ))
             };
         }
         if (&is.action_id, is.token) != (&was.action_id, was.token) {
@@ -256,15 +343,25 @@ impl AwsTarget {
         // The previous stamp is still there, so this action never wrote its own, and no change is
         // sent without it. If there was no previous stamp, another person may have removed this
         // action's stamp. Therefore everything else must be unchanged too.
-        let as_it_was = (is.size, &is.rollout, &is.template) == (was.size, &was.rollout, &was.template);
+        let as_it_was =
+            (is.size, &is.rollout, &is.template) == (was.size, &was.rollout, &was.template);
         if was.action_id.is_some() || as_it_was {
             Proof::Absence
         } else {
-            Proof::Neither(format!("{} was changed by another writer and has no stamp", label(&self.at)))
+            Proof::Neither(format!(
+                "{} was changed by another writer and has no stamp",
+                label(&self.at)
+            ))
         }
     }
 
     pub(super) fn clock_skew_error(&self, timing: RequestTiming, server_time_s: i64) -> PortError {
-        refused(&self.at, format!("this machine's clock differs from AWS's by {} s", timing.signed_s.abs_diff(server_time_s)))
+        refused(
+            &self.at,
+            format!(
+                "this machine's clock differs from AWS's by {} s",
+                timing.signed_s.abs_diff(server_time_s)
+            ),
+        )
     }
 }

@@ -37,7 +37,13 @@ impl AwsTarget {
         if !horizon::clock_agrees(timing.signed_s, server_time_s) {
             return Err(self.clock_skew_error(timing, server_time_s));
         }
-        let tags = match horizon::fence(needed, current.fence, current.seen, server_time_s, self.aws.lifetime_s) {
+        let tags = match horizon::fence(
+            needed,
+            current.fence,
+            current.seen,
+            server_time_s,
+            self.aws.lifetime_s,
+        ) {
             Fence::Missing => stamp::fence_tags(needed),
             Fence::Unseen(fence) => stamp::fence_seen_tags(fence, server_time_s),
             Fence::Pending(left_s) if *patience_s > 0 => {
@@ -49,7 +55,9 @@ impl AwsTarget {
             Fence::Pending(left_s) => return Ok(Step::NotYet(left_s)),
             Fence::Passed => return Ok(Step::Passed),
         };
-        self.tag(&current.snapshot.id, &tags, timing).await.map_err(|e| self.error(e, Call::Write))?;
+        self.tag(&current.snapshot.id, &tags, timing)
+            .await
+            .map_err(|e| self.error(e, Call::Write))?;
         Ok(Step::Again)
     }
 
@@ -65,13 +73,24 @@ impl AwsTarget {
         for _ in 0..STEPS_MAX {
             let timing = self.aws.timing();
             let (current, server_time_s) = self.read(timing).await?;
-            let Some(current) = current else { return Ok(()) };
-            match self.step(token, &current, server_time_s, timing, &mut patience_s).await? {
+            let Some(current) = current else {
+                return Ok(());
+            };
+            match self
+                .step(token, &current, server_time_s, timing, &mut patience_s)
+                .await?
+            {
                 Step::Again => {}
                 Step::Passed => return Ok(()),
                 Step::NotYet(left_s) => {
-                    let why = format!("the fence is set, but a write signed before it may still land for {left_s} s");
-                    return Err(PortError::Unavailable { what: label(&self.at), why });
+                    let why = format!(
+                        "the fence is set, but a write signed before it may still land for \
+                         {left_s} s"
+                    );
+                    return Err(PortError::Unavailable {
+                        what: label(&self.at),
+                        why,
+                    });
                 }
             }
         }

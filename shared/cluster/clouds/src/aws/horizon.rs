@@ -4,9 +4,12 @@
 //! claim, and signs its writes with D. Suppose that a read showed a fence above the action's
 //! token at time d on AWS's clock.
 //! - An action with D after d sees the fence when it compares, and stops.
-//! - AWS refuses the writes of an action with D before d from D + lifetime on, and therefore from d + lifetime on.
+//! - AWS refuses the writes of an action with D before d from D + lifetime on, and therefore from
+//!   d + lifetime on.
 //!
-//! In both cases, nothing of the action lands after d + lifetime + margin. The lifetime is that of a signature. The margin covers the difference between the two clocks, which each action checks, and reads that return slightly outdated data.
+//! In both cases, nothing of the action lands after d + lifetime + margin. The lifetime is that of
+//! a signature. The margin covers the difference between the two clocks, which each action checks,
+//! and reads that return slightly outdated data.
 
 use picket_core::scope::FencingToken;
 
@@ -37,15 +40,25 @@ pub(super) fn fence(
     now_s: i64,
     lifetime_s: u64,
 ) -> Fence {
-    let Some(current) = current.filter(|current| *current >= needed) else { return Fence::Missing };
+    let Some(current) = current.filter(|current| *current >= needed) else {
+        return Fence::Missing;
+    };
     // The recorded time may belong to a higher fence. That is safe, because it is later
     // than the time of this one.
-    let Some((_, since_s)) = seen.filter(|(fence, at)| *fence >= needed && *at <= now_s.saturating_add(MARGIN_S)) else {
+    let Some((_, since_s)) =
+        seen.filter(|(fence, at)| *fence >= needed && *at <= now_s.saturating_add(MARGIN_S))
+    else {
         return Fence::Unseen(current);
     };
     let lifetime_s = i64::try_from(lifetime_s).unwrap_or(i64::MAX);
-    let left = since_s.saturating_add(lifetime_s).saturating_add(MARGIN_S).saturating_sub(now_s);
-    u64::try_from(left).ok().filter(|left| *left > 0).map_or(Fence::Passed, Fence::Pending)
+    let left = since_s
+        .saturating_add(lifetime_s)
+        .saturating_add(MARGIN_S)
+        .saturating_sub(now_s);
+    u64::try_from(left)
+        .ok()
+        .filter(|left| *left > 0)
+        .map_or(Fence::Passed, Fence::Pending)
 }
 
 /// Returns true if the clocks agree well enough for an action.
@@ -62,20 +75,48 @@ mod tests {
     #[test]
     fn a_fence_passes_through_its_stages() {
         assert_eq!(fence(T(8), None, None, 1000, 900), Fence::Missing);
-        assert_eq!(fence(T(8), Some(T(7)), Some((T(7), 0)), 1000, 900), Fence::Missing);
-        assert_eq!(fence(T(8), Some(T(8)), None, 1000, 900), Fence::Unseen(T(8)));
-        assert_eq!(fence(T(8), Some(T(8)), Some((T(8), 1000)), 1000, 900), Fence::Pending(1020));
-        assert_eq!(fence(T(8), Some(T(8)), Some((T(8), 1000)), 2019, 900), Fence::Pending(1));
-        assert_eq!(fence(T(8), Some(T(8)), Some((T(8), 1000)), 2020, 900), Fence::Passed);
+        assert_eq!(
+            fence(T(8), Some(T(7)), Some((T(7), 0)), 1000, 900),
+            Fence::Missing
+        );
+        assert_eq!(
+            fence(T(8), Some(T(8)), None, 1000, 900),
+            Fence::Unseen(T(8))
+        );
+        assert_eq!(
+            fence(T(8), Some(T(8)), Some((T(8), 1000)), 1000, 900),
+            Fence::Pending(1020)
+        );
+        assert_eq!(
+            fence(T(8), Some(T(8)), Some((T(8), 1000)), 2019, 900),
+            Fence::Pending(1)
+        );
+        assert_eq!(
+            fence(T(8), Some(T(8)), Some((T(8), 1000)), 2020, 900),
+            Fence::Passed
+        );
     }
 
     #[test]
     fn only_equal_or_higher_fence_counts() {
-        assert_eq!(fence(T(8), Some(T(9)), Some((T(9), 1000)), 5000, 900), Fence::Passed);
-        assert_eq!(fence(T(9), Some(T(9)), Some((T(8), 1000)), 5000, 900), Fence::Unseen(T(9)));
+        assert_eq!(
+            fence(T(8), Some(T(9)), Some((T(9), 1000)), 5000, 900),
+            Fence::Passed
+        );
+        assert_eq!(
+            fence(T(9), Some(T(9)), Some((T(8), 1000)), 5000, 900),
+            Fence::Unseen(T(9))
+        );
         // The recorded fence is no longer set.
-        assert_eq!(fence(T(9), Some(T(8)), Some((T(9), 1000)), 5000, 900), Fence::Missing);
-        assert_eq!(fence(T(8), Some(T(8)), Some((T(8), 9000)), 1000, 900), Fence::Unseen(T(8)), "a future time is ignored");
+        assert_eq!(
+            fence(T(9), Some(T(8)), Some((T(9), 1000)), 5000, 900),
+            Fence::Missing
+        );
+        assert_eq!(
+            fence(T(8), Some(T(8)), Some((T(8), 9000)), 1000, 900),
+            Fence::Unseen(T(8)),
+            "a future time is ignored"
+        );
     }
 
     #[test]

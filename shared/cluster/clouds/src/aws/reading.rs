@@ -1,4 +1,5 @@
-//! The state of an AWS resource before a claim, stored in [`picket_core::ports::TargetSnapshot::content`].
+//! The state of an AWS resource before a claim, stored in
+//! [`picket_core::ports::TargetSnapshot::content`].
 
 use crate::snapshot::Snapshot;
 use picket_core::scope::FencingToken;

@@ -27,10 +27,16 @@ pub(super) struct Scope<'a> {
 ///
 /// # Errors
 /// Returns an error if the request is invalid. The message never contains a key.
-pub(super) fn signature(request: &Unsigned<'_>, scope: &Scope<'_>, keys: &Keys) -> Result<Vec<(String, String)>, String> {
+pub(super) fn signature(
+    request: &Unsigned<'_>,
+    scope: &Scope<'_>,
+    keys: &Keys,
+) -> Result<Vec<(String, String)>, String> {
     let token = keys.token.as_ref().map(|token| token.expose().to_owned());
-    let identity = Credentials::new(keys.id.clone(), keys.secret.expose(), token, None, "picket").into();
-    let time = UNIX_EPOCH + Duration::from_secs(u64::try_from(scope.at_s).map_err(|_| "the clock is before 1970")?);
+    let identity =
+        Credentials::new(keys.id.clone(), keys.secret.expose(), token, None, "picket").into();
+    let time = UNIX_EPOCH
+        + Duration::from_secs(u64::try_from(scope.at_s).map_err(|_| "the clock is before 1970")?);
     let parameters = v4::SigningParams::builder()
         .identity(&identity)
         .region(scope.region)
@@ -40,11 +46,24 @@ pub(super) fn signature(request: &Unsigned<'_>, scope: &Scope<'_>, keys: &Keys) 
         .build()
         .map_err(|e| e.to_string())?
         .into();
-    let headers = request.headers.iter().map(|(name, value)| (*name, value.as_str()));
-    let signable =
-        SignableRequest::new(request.method, request.url, headers, SignableBody::Bytes(request.body)).map_err(|e| e.to_string())?;
-    let (instructions, _) = sign(signable, &parameters).map_err(|e| e.to_string())?.into_parts();
-    Ok(instructions.headers().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+    let headers = request
+        .headers
+        .iter()
+        .map(|(name, value)| (*name, value.as_str()));
+    let signable = SignableRequest::new(
+        request.method,
+        request.url,
+        headers,
+        SignableBody::Bytes(request.body),
+    )
+    .map_err(|e| e.to_string())?;
+    let (instructions, _) = sign(signable, &parameters)
+        .map_err(|e| e.to_string())?
+        .into_parts();
+    Ok(instructions
+        .headers()
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect())
 }
 
 #[cfg(test)]
@@ -65,17 +84,30 @@ mod tests {
         let request = Unsigned {
             method: "GET",
             url: "https://iam.amazonaws.com/?Action=ListUsers&Version=2010-05-08",
-            headers: &[("content-type", "application/x-www-form-urlencoded; charset=utf-8".to_owned())],
+            headers: &[(
+                "content-type",
+                "application/x-www-form-urlencoded; charset=utf-8".to_owned(),
+            )],
             body: b"",
         };
-        let scope = Scope { region: "us-east-1", service: "iam", at_s: 1_440_938_160 };
+        let scope = Scope {
+            region: "us-east-1",
+            service: "iam",
+            at_s: 1_440_938_160,
+        };
         let headers = signature(&request, &scope, &keys).unwrap();
-        let value = |name: &str| headers.iter().find(|(n, _)| n.eq_ignore_ascii_case(name)).map(|(_, v)| v.as_str());
+        let value = |name: &str| {
+            headers
+                .iter()
+                .find(|(n, _)| n.eq_ignore_ascii_case(name))
+                .map(|(_, v)| v.as_str())
+        };
         assert_eq!(value("x-amz-date"), Some("20150830T123600Z"));
         assert_eq!(
             value("authorization"),
             Some(
-                "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20150830/us-east-1/iam/aws4_request, SignedHeaders=content-type;host;x-amz-date, \
+                "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20150830/us-east-1/iam/aws4_request, \
+                 SignedHeaders=content-type;host;x-amz-date, \
                  Signature=5d672d79c15b13162d9279b0855cfba6789a8edb4c82c400e06b5924a6f2b5d7"
             )
         );

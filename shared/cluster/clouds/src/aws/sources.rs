@@ -23,10 +23,23 @@ const METADATA_TOKEN_LIFE_S: &str = "21600";
 #[derive(Clone, Debug)]
 pub(super) enum Source {
     Fixed(Keys),
-    File { path: PathBuf, profile: String },
-    WebIdentity { sts: String, role_arn: String, token_file: PathBuf },
-    Container { url: String, authorization: Option<Secret>, authorization_file: Option<PathBuf> },
-    Instance { url: String },
+    File {
+        path: PathBuf,
+        profile: String,
+    },
+    WebIdentity {
+        sts: String,
+        role_arn: String,
+        token_file: PathBuf,
+    },
+    Container {
+        url: String,
+        authorization: Option<Secret>,
+        authorization_file: Option<PathBuf>,
+    },
+    Instance {
+        url: String,
+    },
 }
 
 /// The configured source and a client to access it.
@@ -43,23 +56,46 @@ impl Sources {
     ///
     /// # Errors
     /// Returns an error if the environment lacks the source that the settings name.
-    pub(super) fn new(http: Http, from: &AwsCredentialsFrom, endpoints: &AwsEndpoints, env: Environment<'_>) -> Result<Self, CloudError> {
+    pub(super) fn new(
+        http: Http,
+        from: &AwsCredentialsFrom,
+        endpoints: &AwsEndpoints,
+        env: Environment<'_>,
+    ) -> Result<Self, CloudError> {
         let missing = |why: &str| CloudError::new("clouds.aws.credentials", why);
-        let instance = || Source::Instance { url: endpoints.instance_metadata.clone().unwrap_or_else(|| METADATA.to_owned()) };
+        let instance = || Source::Instance {
+            url: endpoints
+                .instance_metadata
+                .clone()
+                .unwrap_or_else(|| METADATA.to_owned()),
+        };
         let source = match from {
-            AwsCredentialsFrom::Environment => {
-                environment(env).ok_or_else(|| missing("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set"))?
-            }
-            AwsCredentialsFrom::File { path, profile } => Source::File { path: path.clone(), profile: profile.clone() },
-            AwsCredentialsFrom::WebIdentity { role_arn, token_file, region } => {
-                Source::WebIdentity { sts: sts(endpoints, region), role_arn: role_arn.clone(), token_file: token_file.clone() }
-            }
-            AwsCredentialsFrom::Container => container(env)?.ok_or_else(|| missing("AWS_CONTAINER_CREDENTIALS_* is not set"))?,
-            AwsCredentialsFrom::Instance => instance(),
-            AwsCredentialsFrom::Automatic => match environment(env).or_else(|| web_identity(env, endpoints)) {
-                Some(source) => source,
-                None => container(env)?.unwrap_or_else(instance),
+            AwsCredentialsFrom::Environment => environment(env).ok_or_else(|| {
+                missing("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set")
+            })?,
+            AwsCredentialsFrom::File { path, profile } => Source::File {
+                path: path.clone(),
+                profile: profile.clone(),
             },
+            AwsCredentialsFrom::WebIdentity {
+                role_arn,
+                token_file,
+                region,
+            } => Source::WebIdentity {
+                sts: sts(endpoints, region),
+                role_arn: role_arn.clone(),
+                token_file: token_file.clone(),
+            },
+            AwsCredentialsFrom::Container => {
+                container(env)?.ok_or_else(|| missing("AWS_CONTAINER_CREDENTIALS_* is not set"))?
+            }
+            AwsCredentialsFrom::Instance => instance(),
+            AwsCredentialsFrom::Automatic => {
+                match environment(env).or_else(|| web_identity(env, endpoints)) {
+                    Some(source) => source,
+                    None => container(env)?.unwrap_or_else(instance),
+                }
+            }
         };
         Ok(Self { http, source })
     }
@@ -68,11 +104,21 @@ impl Sources {
     pub(super) async fn fetch(&self) -> Result<Keys, String> {
         match &self.source {
             Source::Fixed(keys) => Ok(keys.clone()),
-            Source::File { path, profile } => {
-                profile_of(&read_file(path).await?, profile).ok_or_else(|| format!("{}: no keys for profile `{profile}`", path.display()))
+            Source::File { path, profile } => profile_of(&read_file(path).await?, profile)
+                .ok_or_else(|| format!("{}: no keys for profile `{profile}`", path.display())),
+            Source::WebIdentity {
+                sts,
+                role_arn,
+                token_file,
+            } => {
+                self.assume(sts, role_arn, &read_file(token_file).await?)
+                    .await
             }
-            Source::WebIdentity { sts, role_arn, token_file } => self.assume(sts, role_arn, &read_file(token_file).await?).await,
-            Source::Container { url, authorization, authorization_file } => {
+            Source::Container {
+                url,
+                authorization,
+                authorization_file,
+            } => {
                 let fresh = match authorization_file {
                     Some(file) => Some(Secret::new(read_file(file).await?)),
                     None => authorization.clone(),
@@ -82,15 +128,31 @@ impl Sources {
                     Some(authorization) => request.header("authorization", authorization.expose()),
                     None => request,
                 };
-                of_json(&self.send(request, "the container's credentials endpoint").await?)
+                of_json(
+                    &self
+                        .send(request, "the container's credentials endpoint")
+                        .await?,
+                )
             }
             Source::Instance { url } => self.instance(url).await,
         }
     }
 
-    async fn send(&self, request: reqwest::RequestBuilder, endpoint: &str) -> Result<Response, String> {
-        let response = self.http.send(request, TIMEOUT).await.map_err(|e| format!("{endpoint}: {e:?}"))?;
-        if response.status == 200 { Ok(response) } else { Err(format!("{endpoint} answered HTTP {}", response.status)) }
+    async fn send(
+        &self,
+        request: reqwest::RequestBuilder,
+        endpoint: &str,
+    ) -> Result<Response, String> {
+        let response = self
+            .http
+            .send(request, TIMEOUT)
+            .await
+            .map_err(|e| format!("{endpoint}: {e:?}"))?;
+        if response.status == 200 {
+            Ok(response)
+        } else {
+            Err(format!("{endpoint} answered HTTP {}", response.status))
+        }
     }
 
     async fn assume(&self, sts: &str, role_arn: &str, token: &str) -> Result<Keys, String> {
@@ -102,12 +164,19 @@ impl Sources {
             ("WebIdentityToken", token),
         ];
         let request = self.http.request(Method::POST, sts);
-        let request = request.header("content-type", "application/x-www-form-urlencoded").body(super::form(&form));
+        let request = request
+            .header("content-type", "application/x-www-form-urlencoded")
+            .body(super::form(&form));
         let response = self.send(request, "STS").await?;
         let body = String::from_utf8(response.body).map_err(|_| "the STS response is not UTF-8")?;
         let document = xml::document(&body)?;
-        let found = xml::find_descendant(&document, "Credentials").ok_or("the STS response has no credentials")?;
-        let text = |name: &str| xml::text(found, name).map(str::to_owned).ok_or_else(|| format!("the STS response has no {name}"));
+        let found = xml::find_descendant(&document, "Credentials")
+            .ok_or("the STS response has no credentials")?;
+        let text = |name: &str| {
+            xml::text(found, name)
+                .map(str::to_owned)
+                .ok_or_else(|| format!("the STS response has no {name}"))
+        };
         Ok(Keys {
             id: text("AccessKeyId")?,
             secret: Secret::new(text("SecretAccessKey")?),
@@ -119,22 +188,53 @@ impl Sources {
     /// Uses the Instance Metadata Service, version 2, which needs a session token first.
     async fn instance(&self, url: &str) -> Result<Keys, String> {
         let endpoint = "the instance's metadata service";
-        let request = self.http.request(Method::PUT, &format!("{url}/latest/api/token"));
-        let session = self.send(request.header("x-aws-ec2-metadata-token-ttl-seconds", METADATA_TOKEN_LIFE_S), endpoint).await?;
-        let session = Secret::new(String::from_utf8(session.body).map_err(|_| format!("{endpoint} returned invalid UTF-8"))?);
+        let request = self
+            .http
+            .request(Method::PUT, &format!("{url}/latest/api/token"));
+        let session = self
+            .send(
+                request.header(
+                    "x-aws-ec2-metadata-token-ttl-seconds",
+                    METADATA_TOKEN_LIFE_S,
+                ),
+                endpoint,
+            )
+            .await?;
+        let session = Secret::new(
+            String::from_utf8(session.body)
+                .map_err(|_| format!("{endpoint} returned invalid UTF-8"))?,
+        );
         let get = |path: &str| {
-            let request = self.http.request(Method::GET, &format!("{url}/latest/meta-data/iam/security-credentials/{path}"));
-            self.send(request.header("x-aws-ec2-metadata-token", session.expose()), endpoint)
+            let request = self.http.request(
+                Method::GET,
+                &format!("{url}/latest/meta-data/iam/security-credentials/{path}"),
+            );
+            self.send(
+                request.header("x-aws-ec2-metadata-token", session.expose()),
+                endpoint,
+            )
         };
-        let roles = String::from_utf8(get("").await?.body).map_err(|_| format!("{endpoint} returned invalid UTF-8"))?;
-        let role = roles.lines().next().map(str::trim).filter(|role| is_role(role));
-        of_json(&get(role.ok_or_else(|| format!("{endpoint} returned no role: the instance has no profile"))?).await?)
+        let roles = String::from_utf8(get("").await?.body)
+            .map_err(|_| format!("{endpoint} returned invalid UTF-8"))?;
+        let role = roles
+            .lines()
+            .next()
+            .map(str::trim)
+            .filter(|role| is_role(role));
+        of_json(
+            &get(role.ok_or_else(|| {
+                format!("{endpoint} returned no role: the instance has no profile")
+            })?)
+            .await?,
+        )
     }
 }
 
 fn is_role(name: &str) -> bool {
     (1..=64).contains(&name.len())
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || "+=,.@-_".contains(c))
+        && name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "+=,.@-_".contains(c))
         && name != "."
         && name != ".."
 }
@@ -159,18 +259,28 @@ fn web_identity(env: Environment<'_>, endpoints: &AwsEndpoints) -> Option<Source
 }
 
 fn sts(endpoints: &AwsEndpoints, region: &str) -> String {
-    endpoints.sts.as_deref().unwrap_or("https://sts.{region}.amazonaws.com").replace("{region}", region)
+    endpoints
+        .sts
+        .as_deref()
+        .unwrap_or("https://sts.{region}.amazonaws.com")
+        .replace("{region}", region)
 }
 
 /// Returns `None` if the environment does not define a container source.
 fn container(env: Environment<'_>) -> Result<Option<Source>, CloudError> {
-    let url = match (env("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), env("AWS_CONTAINER_CREDENTIALS_FULL_URI")) {
+    let url = match (
+        env("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
+        env("AWS_CONTAINER_CREDENTIALS_FULL_URI"),
+    ) {
         (Some(path), _) if path.starts_with('/') => format!("{CONTAINER_HOST}{path}"),
         (None, Some(url)) if is_local(&url) || url.starts_with("https://") => url,
         (None, None) => return Ok(None),
         _ => {
             let what = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI, AWS_CONTAINER_CREDENTIALS_FULL_URI";
-            return Err(CloudError::new(what, "expected a path, an https URL or a local URL"));
+            return Err(CloudError::new(
+                what,
+                "expected a path, an https URL or a local URL",
+            ));
         }
     };
     Ok(Some(Source::Container {
@@ -191,22 +301,36 @@ struct CredentialsResponse {
 
 fn of_json(response: &Response) -> Result<Keys, String> {
     // serde's error message could contain parts of the credentials.
-    let read: CredentialsResponse =
-        serde_json::from_slice(&response.body).map_err(|e| format!("the credentials cannot be read (line {})", e.line()))?;
+    let read: CredentialsResponse = serde_json::from_slice(&response.body)
+        .map_err(|e| format!("the credentials cannot be read (line {})", e.line()))?;
     let expires_s = read.expiration.as_deref().map(seconds).transpose()?;
-    Ok(Keys { id: read.access_key_id, secret: Secret::new(read.secret_access_key), token: read.token.map(Secret::new), expires_s })
+    Ok(Keys {
+        id: read.access_key_id,
+        secret: Secret::new(read.secret_access_key),
+        token: read.token.map(Secret::new),
+        expires_s,
+    })
 }
 
 fn seconds(text: &str) -> Result<i64, String> {
-    text.parse::<jiff::Timestamp>().map(jiff::Timestamp::as_second).map_err(|_| format!("`{}` is not a timestamp", sanitize(text)))
+    text.parse::<jiff::Timestamp>()
+        .map(jiff::Timestamp::as_second)
+        .map_err(|_| format!("`{}` is not a timestamp", sanitize(text)))
 }
 
 /// Reads the credentials of one profile in a shared credentials file.
 fn profile_of(text: &str, profile: &str) -> Option<Keys> {
     let mut inside = false;
     let (mut id, mut secret, mut token) = (None, None, None);
-    for line in text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';'])) {
-        if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+    for line in text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.starts_with(['#', ';']))
+    {
+        if let Some(name) = line
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'))
+        {
             inside = name.trim() == profile;
         } else if let Some((key, value)) = line.split_once('=').filter(|_| inside) {
             let value = value.trim().to_owned();
@@ -219,7 +343,12 @@ fn profile_of(text: &str, profile: &str) -> Option<Keys> {
         }
     }
     // The file contains no expiry time. It is read again when AWS refuses the credentials.
-    Some(Keys { id: id?, secret: secret?, token, expires_s: None })
+    Some(Keys {
+        id: id?,
+        secret: secret?,
+        token,
+        expires_s: None,
+    })
 }
 
 #[cfg(test)]
@@ -227,27 +356,55 @@ mod tests {
     use super::*;
 
     fn source(from: &AwsCredentialsFrom, set: &[(&str, &str)]) -> Result<Source, CloudError> {
-        let env = |name: &str| set.iter().find(|(n, _)| *n == name).map(|(_, v)| (*v).to_owned());
+        let env = |name: &str| {
+            set.iter()
+                .find(|(n, _)| *n == name)
+                .map(|(_, v)| (*v).to_owned())
+        };
         // Creating an HTTP client needs a TLS provider.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        Sources::new(Http::new(false).unwrap(), from, &AwsEndpoints::default(), &env).map(|sources| sources.source)
+        Sources::new(
+            Http::new(false).unwrap(),
+            from,
+            &AwsEndpoints::default(),
+            &env,
+        )
+        .map(|sources| sources.source)
     }
 
     #[test]
     fn the_environment_decides_in_the_documented_order() {
-        let keys = [("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "key")];
-        let web = [("AWS_REGION", "eu-west-1"), ("AWS_ROLE_ARN", "arn"), ("AWS_WEB_IDENTITY_TOKEN_FILE", "/t")];
+        let keys = [
+            ("AWS_ACCESS_KEY_ID", "id"),
+            ("AWS_SECRET_ACCESS_KEY", "key"),
+        ];
+        let web = [
+            ("AWS_REGION", "eu-west-1"),
+            ("AWS_ROLE_ARN", "arn"),
+            ("AWS_WEB_IDENTITY_TOKEN_FILE", "/t"),
+        ];
         let pod = [("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "/v2/x")];
         let auto = AwsCredentialsFrom::Automatic;
-        assert!(matches!(source(&auto, &[&keys[..], &web, &pod].concat()), Ok(Source::Fixed(_))));
+        assert!(matches!(
+            source(&auto, &[&keys[..], &web, &pod].concat()),
+            Ok(Source::Fixed(_))
+        ));
         assert!(
             matches!(source(&auto, &[&web[..], &pod].concat()), Ok(Source::WebIdentity { sts, .. }) if sts == "https://sts.eu-west-1.amazonaws.com")
         );
-        assert!(matches!(source(&auto, &pod), Ok(Source::Container { url, .. }) if url == "http://169.254.170.2/v2/x"));
+        assert!(
+            matches!(source(&auto, &pod), Ok(Source::Container { url, .. }) if url == "http://169.254.170.2/v2/x")
+        );
         assert!(matches!(source(&auto, &[]), Ok(Source::Instance { .. })));
         assert!(source(&AwsCredentialsFrom::Environment, &pod).is_err());
-        let evil = [("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://evil.example.com/")];
-        assert!(source(&AwsCredentialsFrom::Container, &evil).is_err(), "remote plain HTTP is rejected");
+        let evil = [(
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+            "http://evil.example.com/",
+        )];
+        assert!(
+            source(&AwsCredentialsFrom::Container, &evil).is_err(),
+            "remote plain HTTP is rejected"
+        );
     }
 
     #[test]
@@ -255,7 +412,10 @@ mod tests {
         let text = "[default]\naws_access_key_id = A\naws_secret_access_key = B\n\n# c\n[ops]\naws_access_key_id=C\naws_secret_access_key=D=\naws_session_token=E\n";
         assert_eq!(profile_of(text, "default").unwrap().id, "A");
         let ops = profile_of(text, "ops").unwrap();
-        assert_eq!((ops.secret.expose(), ops.token.unwrap().expose().to_owned()), ("D=", "E".to_owned()));
+        assert_eq!(
+            (ops.secret.expose(), ops.token.unwrap().expose().to_owned()),
+            ("D=", "E".to_owned())
+        );
         assert_eq!(profile_of(text, "none"), None);
     }
 
@@ -263,7 +423,14 @@ mod tests {
     fn keys_are_not_printed() {
         let printed = format!(
             "{:?}",
-            source(&AwsCredentialsFrom::Environment, &[("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "hush")]).unwrap()
+            source(
+                &AwsCredentialsFrom::Environment,
+                &[
+                    ("AWS_ACCESS_KEY_ID", "id"),
+                    ("AWS_SECRET_ACCESS_KEY", "hush")
+                ]
+            )
+            .unwrap()
         );
         assert!(!printed.contains("hush"), "{printed}");
     }

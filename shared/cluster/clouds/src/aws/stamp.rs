@@ -41,7 +41,9 @@ impl Stamp {
                 FENCING_TOKEN => stamp.token = token(value),
                 FENCE => stamp.fence = token(value),
                 FENCE_SEEN => {
-                    stamp.seen = value.split_once('@').and_then(|(fence, at)| Some((token(fence)?, at.parse().ok()?)));
+                    stamp.seen = value
+                        .split_once('@')
+                        .and_then(|(fence, at)| Some((token(fence)?, at.parse().ok()?)));
                 }
                 MANAGED => stamp.unmanaged = value == "false",
                 _ => {}
@@ -53,7 +55,10 @@ impl Stamp {
 
 /// Returns the tags of an action.
 pub(super) fn action_tags(entry: &EntryId, token: FencingToken) -> Vec<(&'static str, String)> {
-    vec![(ACTION_ID, entry.to_string()), (FENCING_TOKEN, token.to_string())]
+    vec![
+        (ACTION_ID, entry.to_string()),
+        (FENCING_TOKEN, token.to_string()),
+    ]
 }
 
 /// Returns the tag of a fence.
@@ -69,7 +74,10 @@ pub(super) fn fence_seen_tags(fence: FencingToken, at_s: i64) -> Vec<(&'static s
 /// Returns true if the entry's id is valid as a tag value.
 pub(super) fn is_valid_tag_value(entry: &EntryId) -> bool {
     let text = entry.as_str();
-    (1..=VALUE_MAX).contains(&text.len()) && text.chars().all(|c| c.is_ascii_alphanumeric() || "+-=._:/@".contains(c))
+    (1..=VALUE_MAX).contains(&text.len())
+        && text
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "+-=._:/@".contains(c))
 }
 
 /// Returns the highest token on the resource, from an action or a fence.
@@ -83,15 +91,28 @@ mod tests {
 
     #[test]
     fn tags_are_read_back() {
-        let tags =
-            [action_tags(&"act-1".into(), FencingToken(7)), fence_tags(FencingToken(9)), fence_seen_tags(FencingToken(9), 1_700_000_000)]
-                .concat();
-        let stamp = Stamp::of(tags.iter().map(|(key, value)| (*key, value.as_str())).chain([("owner", "shop"), (MANAGED, "false")]));
+        let tags = [
+            action_tags(&"act-1".into(), FencingToken(7)),
+            fence_tags(FencingToken(9)),
+            fence_seen_tags(FencingToken(9), 1_700_000_000),
+        ]
+        .concat();
+        let stamp = Stamp::of(
+            tags.iter()
+                .map(|(key, value)| (*key, value.as_str()))
+                .chain([("owner", "shop"), (MANAGED, "false")]),
+        );
         assert_eq!(stamp.action_id.as_deref(), Some("act-1"));
-        assert_eq!((stamp.token, stamp.fence), (Some(FencingToken(7)), Some(FencingToken(9))));
+        assert_eq!(
+            (stamp.token, stamp.fence),
+            (Some(FencingToken(7)), Some(FencingToken(9)))
+        );
         assert_eq!(stamp.seen, Some((FencingToken(9), 1_700_000_000)));
         assert!(stamp.unmanaged);
-        assert_eq!(Stamp::of([(FENCE_SEEN, "nonsense"), (FENCE, "-1")].into_iter()), Stamp::default());
+        assert_eq!(
+            Stamp::of([(FENCE_SEEN, "nonsense"), (FENCE, "-1")].into_iter()),
+            Stamp::default()
+        );
     }
 
     #[test]

@@ -7,18 +7,29 @@ const NODES_MAX: u32 = 200_000;
 
 /// Parses a document. Documents with a DTD are refused.
 pub(super) fn document(text: &str) -> Result<Document<'_>, String> {
-    let options = ParsingOptions { allow_dtd: false, nodes_limit: NODES_MAX, ..ParsingOptions::default() };
-    Document::parse_with_options(text, options).map_err(|e| format!("the response is not valid XML: {e}"))
+    let options = ParsingOptions {
+        allow_dtd: false,
+        nodes_limit: NODES_MAX,
+        ..ParsingOptions::default()
+    };
+    Document::parse_with_options(text, options)
+        .map_err(|e| format!("the response is not valid XML: {e}"))
 }
 
 /// Returns the first child with this name.
 pub(super) fn child<'a, 'd>(node: Node<'a, 'd>, name: &str) -> Option<Node<'a, 'd>> {
-    node.children().find(|child| child.tag_name().name() == name)
+    node.children()
+        .find(|child| child.tag_name().name() == name)
 }
 
 /// Returns the first element with this name at any depth.
-pub(super) fn find_descendant<'a, 'd>(document: &'a Document<'d>, name: &str) -> Option<Node<'a, 'd>> {
-    document.descendants().find(|node| node.tag_name().name() == name)
+pub(super) fn find_descendant<'a, 'd>(
+    document: &'a Document<'d>,
+    name: &str,
+) -> Option<Node<'a, 'd>> {
+    document
+        .descendants()
+        .find(|node| node.tag_name().name() == name)
 }
 
 /// Returns the text of a child.
@@ -32,8 +43,14 @@ pub(super) fn number(node: Node<'_, '_>, name: &str) -> Option<u32> {
 }
 
 /// Returns the members of a list.
-pub(super) fn members<'a, 'd: 'a>(node: Node<'a, 'd>, name: &str) -> impl Iterator<Item = Node<'a, 'd>> {
-    child(node, name).into_iter().flat_map(|list| list.children()).filter(|node| node.tag_name().name() == "member")
+pub(super) fn members<'a, 'd: 'a>(
+    node: Node<'a, 'd>,
+    name: &str,
+) -> impl Iterator<Item = Node<'a, 'd>> {
+    child(node, name)
+        .into_iter()
+        .flat_map(|list| list.children())
+        .filter(|node| node.tag_name().name() == "member")
 }
 
 #[cfg(test)]
@@ -42,9 +59,12 @@ mod tests {
 
     #[test]
     fn parses_lists_and_rejects_entities() {
-        let text = r#"<A xmlns="x"><B><member><C>1</C></member><member><C> 2 </C></member></B></A>"#;
+        let text =
+            r#"<A xmlns="x"><B><member><C>1</C></member><member><C> 2 </C></member></B></A>"#;
         let document = document(text).unwrap();
-        let numbers: Vec<_> = members(document.root_element(), "B").filter_map(|member| number(member, "C")).collect();
+        let numbers: Vec<_> = members(document.root_element(), "B")
+            .filter_map(|member| number(member, "C"))
+            .collect();
         assert_eq!(numbers, [1, 2]);
         assert!(find_descendant(&document, "C").is_some());
         assert!(super::document(r#"<!DOCTYPE a [<!ENTITY b "c">]><a>&b;</a>"#).is_err());

@@ -30,38 +30,96 @@ pub(super) struct Write<'a> {
 
 impl Api {
     pub(super) fn new(http: Http, settings: &CloudSettings, clock: Arc<dyn Clock>) -> Self {
-        let management = settings.azure.endpoints.management.trim_end_matches('/').to_owned();
+        let management = settings
+            .azure
+            .endpoints
+            .management
+            .trim_end_matches('/')
+            .to_owned();
         let credentials = Credentials::new(http.clone(), settings.azure.clone(), clock);
-        Self { http, credentials, management, timeout: Duration::from_millis(settings.timeout_ms) }
+        Self {
+            http,
+            credentials,
+            management,
+            timeout: Duration::from_millis(settings.timeout_ms),
+        }
     }
 
     /// Reads a resource. Returns the response whatever its status.
-    pub(super) async fn get(&self, what: &str, path: &str, version: &str, until: Instant) -> PortResult<Response> {
-        let request = self.http.request(Method::GET, &format!("{}{path}", self.management)).query(&[("api-version", version)]);
+    pub(super) async fn get(
+        &self,
+        what: &str,
+        path: &str,
+        version: &str,
+        until: Instant,
+    ) -> PortResult<Response> {
+        let request = self
+            .http
+            .request(Method::GET, &format!("{}{path}", self.management))
+            .query(&[("api-version", version)]);
         self.send(what, Call::Read, request, until).await
     }
 
     /// Reads the state of an operation at the URL from a write's response.
-    pub(super) async fn poll_operation(&self, what: &str, url: &str, until: Instant) -> PortResult<Response> {
+    pub(super) async fn poll_operation(
+        &self,
+        what: &str,
+        url: &str,
+        until: Instant,
+    ) -> PortResult<Response> {
         if !self.is_ours(url) {
-            return Err(PortError::refused(what, "the operation's status URL points to another host"));
+            return Err(PortError::refused(
+                what,
+                "the operation's status URL points to another host",
+            ));
         }
-        self.send(what, Call::Read, self.http.request(Method::GET, url), until).await
+        self.send(what, Call::Read, self.http.request(Method::GET, url), until)
+            .await
     }
 
     /// Sends a write. Returns the response whatever its status.
-    pub(super) async fn write(&self, what: &str, path: &str, version: &str, write: Write<'_>, until: Instant) -> PortResult<Response> {
-        let request = self.http.request(write.method, &format!("{}{path}", self.management)).query(&[("api-version", version)]);
-        self.send(what, Call::Write, request.header("if-match", write.if_match).json(write.body), until).await
+    pub(super) async fn write(
+        &self,
+        what: &str,
+        path: &str,
+        version: &str,
+        write: Write<'_>,
+        until: Instant,
+    ) -> PortResult<Response> {
+        let request = self
+            .http
+            .request(write.method, &format!("{}{path}", self.management))
+            .query(&[("api-version", version)]);
+        self.send(
+            what,
+            Call::Write,
+            request.header("if-match", write.if_match).json(write.body),
+            until,
+        )
+        .await
     }
 
-    async fn send(&self, what: &str, call: Call, request: reqwest::RequestBuilder, until: Instant) -> PortResult<Response> {
+    async fn send(
+        &self,
+        what: &str,
+        call: Call,
+        request: reqwest::RequestBuilder,
+        until: Instant,
+    ) -> PortResult<Response> {
         let token = self.credentials.get().await?;
-        let limit = self.timeout.min(until.saturating_duration_since(Instant::now()));
+        let limit = self
+            .timeout
+            .min(until.saturating_duration_since(Instant::now()));
         if limit.is_zero() {
-            return Err(PortError::Timeout { what: format!("{what}: the deadline passed before the request was sent") });
+            return Err(PortError::Timeout {
+                what: format!("{what}: the deadline passed before the request was sent"),
+            });
         }
-        let response = self.http.send(request.bearer_auth(token.expose()), limit).await.map_err(|e| transport_error(what, call, e))?;
+        let response = self
+            .http
+            .send(request.bearer_auth(token.expose()), limit)
+            .await
+            .map_err(|e| transport_error(what, call, e))?;
         if response.status == 401 {
             self.credentials.discard(&token).await;
         }
@@ -72,6 +130,8 @@ impl Api {
     /// not be sent to any other.
     fn is_ours(&self, url: &str) -> bool {
         let parse = |text: &str| reqwest::Url::parse(text).ok();
-        parse(url).zip(parse(&self.management)).is_some_and(|(url, ours)| url.origin() == ours.origin() && url.username().is_empty())
+        parse(url)
+            .zip(parse(&self.management))
+            .is_some_and(|(url, ours)| url.origin() == ours.origin() && url.username().is_empty())
     }
 }

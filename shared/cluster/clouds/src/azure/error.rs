@@ -11,14 +11,23 @@ const BACK_OFF_S: u64 = 5;
 /// Converts an error response.
 pub(super) fn port_error(what: &str, call: Call, response: &Response) -> PortError {
     let (code, message) = read(&response.body);
-    let (what, why) = (what.to_owned(), format!("{code}: {message} (HTTP {})", response.status));
+    let (what, why) = (
+        what.to_owned(),
+        format!("{code}: {message} (HTTP {})", response.status),
+    );
     match response.status {
         404 | 410 => PortError::NotFound { what },
         412 => PortError::Conflict { what },
         // 409 means that another operation is in progress, or that the resource is locked.
         409 if code.contains("Lock") => PortError::refused(what, why),
         409 => PortError::Unavailable { what, why },
-        429 => PortError::Full { what, retry_after_ms: response.retry_after().map_or(BACK_OFF_S, |delay| delay.as_secs()) * 1000 },
+        429 => PortError::Full {
+            what,
+            retry_after_ms: response
+                .retry_after()
+                .map_or(BACK_OFF_S, |delay| delay.as_secs())
+                * 1000,
+        },
         500.. => server_side(&what, call, why),
         _ => PortError::refused(what, why),
     }
@@ -41,17 +50,44 @@ mod tests {
         if let Some(after) = retry_after {
             headers.insert("retry-after", after.parse().unwrap());
         }
-        port_error("x", Call::Write, &Response { is_truncated: false, status, headers, body: body.as_bytes().to_vec() })
+        port_error(
+            "x",
+            Call::Write,
+            &Response {
+                is_truncated: false,
+                status,
+                headers,
+                body: body.as_bytes().to_vec(),
+            },
+        )
     }
 
     #[test]
     fn maps_statuses_to_errors() {
         assert!(matches!(meaning(412, "", None), PortError::Conflict { .. }));
         assert!(matches!(meaning(404, "", None), PortError::NotFound { .. }));
-        assert!(matches!(meaning(409, r#"{"error":{"code":"OperationNotAllowed"}}"#, None), PortError::Unavailable { .. }));
-        assert!(matches!(meaning(409, r#"{"error":{"code":"ScopeLocked"}}"#, None), PortError::Refused { .. }));
-        assert_eq!(meaning(429, "", Some("7")), PortError::Full { what: "x".into(), retry_after_ms: 7000 });
-        assert!(matches!(meaning(429, "", Some("soon")), PortError::Full { retry_after_ms: 5000, .. }));
+        assert!(matches!(
+            meaning(409, r#"{"error":{"code":"OperationNotAllowed"}}"#, None),
+            PortError::Unavailable { .. }
+        ));
+        assert!(matches!(
+            meaning(409, r#"{"error":{"code":"ScopeLocked"}}"#, None),
+            PortError::Refused { .. }
+        ));
+        assert_eq!(
+            meaning(429, "", Some("7")),
+            PortError::Full {
+                what: "x".into(),
+                retry_after_ms: 7000
+            }
+        );
+        assert!(matches!(
+            meaning(429, "", Some("soon")),
+            PortError::Full {
+                retry_after_ms: 5000,
+                ..
+            }
+        ));
         assert!(matches!(meaning(500, "", None), PortError::Timeout { .. }));
         assert!(
             matches!(meaning(403, r#"{"code":"AuthorizationFailed"}"#, None), PortError::Refused { why, .. } if why.contains("AuthorizationFailed"))

@@ -37,13 +37,21 @@ pub(crate) struct Azure {
 
 impl Azure {
     pub(crate) fn new(http: Http, settings: &CloudSettings, clock: Arc<dyn Clock>) -> Self {
-        Self { api: Arc::new(Api::new(http, settings, clock)), write_timeout: Duration::from_millis(settings.write_timeout_ms) }
+        Self {
+            api: Arc::new(Api::new(http, settings, clock)),
+            write_timeout: Duration::from_millis(settings.write_timeout_ms),
+        }
     }
 
     /// Returns `None` if the target belongs to another cloud.
     pub(crate) fn target(&self, target: &CloudTarget) -> Option<AzureTarget> {
         let resource = Resource::of(target)?;
-        Some(AzureTarget { azure: self.clone(), at: object(target), target: target.clone(), resource })
+        Some(AzureTarget {
+            azure: self.clone(),
+            at: object(target),
+            target: target.clone(),
+            resource,
+        })
     }
 }
 
@@ -64,15 +72,28 @@ impl AzureTarget {
     /// Reads the resource. Returns `None` if it does not exist.
     async fn read(&self) -> PortResult<Option<Reading>> {
         let what = label(&self.at);
-        let response = self.azure.api.get(&what, self.resource.path(), self.resource.api_version(), self.write_deadline()).await?;
+        let response = self
+            .azure
+            .api
+            .get(
+                &what,
+                self.resource.path(),
+                self.resource.api_version(),
+                self.write_deadline(),
+            )
+            .await?;
         if response.status != 200 {
             return match port_error(&what, Call::Read, &response) {
                 PortError::NotFound { .. } => Ok(None),
                 error => Err(error),
             };
         }
-        let damaged = |why: String| PortError::Damaged { what: format!("Azure's response for {what}"), why };
-        let body: Value = serde_json::from_slice(&response.body).map_err(|e| damaged(e.to_string()))?;
+        let damaged = |why: String| PortError::Damaged {
+            what: format!("Azure's response for {what}"),
+            why,
+        };
+        let body: Value =
+            serde_json::from_slice(&response.body).map_err(|e| damaged(e.to_string()))?;
         self.resource.read(&body).map(Some).map_err(damaged)
     }
 
@@ -83,29 +104,78 @@ impl AzureTarget {
     /// Checks that the credentials allow writing. If the permissions cannot be read, the
     /// write itself will show it.
     async fn check_write_permission(&self) -> PortResult<()> {
-        let path = format!("{}/providers/Microsoft.Authorization/permissions", self.resource.path());
-        let response = self.azure.api.get(&label(&self.at), &path, permissions::VERSION, self.write_deadline()).await?;
+        let path = format!(
+            "{}/providers/Microsoft.Authorization/permissions",
+            self.resource.path()
+        );
+        let response = self
+            .azure
+            .api
+            .get(
+                &label(&self.at),
+                &path,
+                permissions::VERSION,
+                self.write_deadline(),
+            )
+            .await?;
         let list: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        match permissions::allow(&list, self.resource.write_action()).filter(|_| response.status == 200) {
-            Some(false) => Err(refused(&self.at, format!("the actuator's credentials do not allow {}", self.resource.write_action()))),
+        match permissions::allow(&list, self.resource.write_action())
+            .filter(|_| response.status == 200)
+        {
+            Some(false) => Err(refused(
+                &self.at,
+                format!(
+                    "the actuator's credentials do not allow {}",
+                    self.resource.write_action()
+                ),
+            )),
             Some(true) | None => Ok(()),
         }
     }
 
     /// Performs a compare-and-set on the version in `reading`.
-    async fn write(&self, reading: &Reading, size: Option<u32>, tags: &Map<String, Value>, until: Instant) -> PortResult<Response> {
+    async fn write(
+        &self,
+        reading: &Reading,
+        size: Option<u32>,
+        tags: &Map<String, Value>,
+        until: Instant,
+    ) -> PortResult<Response> {
         if tags.len() > stamp::TAGS_MAX {
-            return Err(refused(&self.at, format!("it would have more than {} tags", stamp::TAGS_MAX)));
+            return Err(refused(
+                &self.at,
+                format!("it would have more than {} tags", stamp::TAGS_MAX),
+            ));
         }
         let (method, body) = self.resource.write(reading, size, tags);
         let what = label(&self.at);
-        let write = Write { method, if_match: &reading.version, body: &body };
-        let response = self.azure.api.write(&what, self.resource.path(), self.resource.api_version(), write, until).await?;
-        if matches!(response.status, 200..=202) { Ok(response) } else { Err(port_error(&what, Call::Write, &response)) }
+        let write = Write {
+            method,
+            if_match: &reading.version,
+            body: &body,
+        };
+        let response = self
+            .azure
+            .api
+            .write(
+                &what,
+                self.resource.path(),
+                self.resource.api_version(),
+                write,
+                until,
+            )
+            .await?;
+        if matches!(response.status, 200..=202) {
+            Ok(response)
+        } else {
+            Err(port_error(&what, Call::Write, &response))
+        }
     }
 
     fn change_of(&self, work: &Work, reading: &Reading) -> PortResult<u32> {
-        match plan::change(work, &self.at, &self.target, &reading.snapshot).map_err(|why| refused(&self.at, why))? {
+        match plan::change(work, &self.at, &self.target, &reading.snapshot)
+            .map_err(|why| refused(&self.at, why))?
+        {
             Change::Size(size) => Ok(size),
             Change::Restart => Err(refused(&self.at, "restarts are not supported")),
         }
@@ -113,24 +183,45 @@ impl AzureTarget {
 
     fn reading_of(&self, before: &TargetSnapshot) -> PortResult<Reading> {
         if before.object != self.at {
-            return Err(refused(&self.at, "the prepared state belongs to another object"));
+            return Err(refused(
+                &self.at,
+                "the prepared state belongs to another object",
+            ));
         }
-        serde_json::from_value(before.content.clone())
-            .map_err(|e| PortError::Damaged { what: format!("the prepared state of {}", label(&self.at)), why: e.to_string() })
+        serde_json::from_value(before.content.clone()).map_err(|e| PortError::Damaged {
+            what: format!("the prepared state of {}", label(&self.at)),
+            why: e.to_string(),
+        })
     }
 
     pub(crate) async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        let reading = self.read().await?.ok_or_else(|| PortError::NotFound { what: label(&self.at) })?;
+        let reading = self.read().await?.ok_or_else(|| PortError::NotFound {
+            what: label(&self.at),
+        })?;
         self.change_of(work, &reading)?;
         self.check_write_permission().await?;
-        let content = serde_json::to_value(&reading).map_err(|e| refused(&self.at, e.to_string()))?;
-        Ok(TargetSnapshot { object: self.at.clone(), resource_version: reading.version, token: reading.snapshot.token, content })
+        let content =
+            serde_json::to_value(&reading).map_err(|e| refused(&self.at, e.to_string()))?;
+        Ok(TargetSnapshot {
+            object: self.at.clone(),
+            resource_version: reading.version,
+            token: reading.snapshot.token,
+            content,
+        })
     }
 
-    pub(crate) async fn execute(&self, claimed: &ClaimedAction, before: &TargetSnapshot, now: Timestamp) -> PortResult<Receipt> {
+    pub(crate) async fn execute(
+        &self,
+        claimed: &ClaimedAction,
+        before: &TargetSnapshot,
+        now: Timestamp,
+    ) -> PortResult<Receipt> {
         let entry = claimed.entry();
         let reading = self.reading_of(before)?;
-        if before.token.is_some_and(|existing| existing > claimed.token()) {
+        if before
+            .token
+            .is_some_and(|existing| existing > claimed.token())
+        {
             return Err(refused(&self.at, "it has accepted a higher fencing token"));
         }
         if !stamp::is_valid_tag_value(entry) {
@@ -138,16 +229,39 @@ impl AzureTarget {
         }
         let size = self.change_of(claimed.work(), &reading)?;
         let until = self.write_deadline();
-        let accepted = self.write(&reading, Some(size), &stamp::with_action(&reading.tags, entry, claimed.token()), until).await?;
-        if let Progress::Failed(why) = poll_operation(&self.azure.api, &label(&self.at), &accepted, until).await {
-            return Err(refused(&self.at, format!("Azure accepted the operation, but it failed: {why}")));
+        let accepted = self
+            .write(
+                &reading,
+                Some(size),
+                &stamp::with_action(&reading.tags, entry, claimed.token()),
+                until,
+            )
+            .await?;
+        if let Progress::Failed(why) =
+            poll_operation(&self.azure.api, &label(&self.at), &accepted, until).await
+        {
+            return Err(refused(
+                &self.at,
+                format!("Azure accepted the operation, but it failed: {why}"),
+            ));
         }
         let body: Value = serde_json::from_slice(&accepted.body).unwrap_or_default();
-        let version = self.resource.read(&body).map(|made| made.version).unwrap_or_default();
+        let version = self
+            .resource
+            .read(&body)
+            .map(|made| made.version)
+            .unwrap_or_default();
         Ok(self.receipt(entry, &reading, size, version, now))
     }
 
-    fn receipt(&self, entry: &EntryId, reading: &Reading, size: u32, version: String, now: Timestamp) -> Receipt {
+    fn receipt(
+        &self,
+        entry: &EntryId,
+        reading: &Reading,
+        size: u32,
+        version: String,
+        now: Timestamp,
+    ) -> Receipt {
         plan::receipt(AppliedChange {
             at: &self.at,
             entry,
@@ -171,17 +285,31 @@ impl AzureTarget {
         let size = self.change_of(work, &reading)?;
         for _ in 0..ATTEMPTS_MAX {
             let Some(current) = self.read().await? else {
-                return Ok(Proof::Neither(format!("{} does not exist any more", label(&self.at))));
+                return Ok(Proof::Neither(format!(
+                    "{} does not exist any more",
+                    label(&self.at)
+                )));
             };
             if current.snapshot.action_id.as_deref() == Some(entry.as_str()) {
                 return Ok(if current.failed {
-                    Proof::Neither(format!("the write was accepted, and an operation on {} has failed since", label(&self.at)))
+                    Proof::Neither(format!(
+                        "the write was accepted, and an operation on {} has failed since",
+                        label(&self.at)
+                    ))
                 } else {
                     // The receipt contains what Azure accepted. The current state may already
                     // include later changes by others, which an undo must detect. Their version is
                     // not that of the action.
-                    let matches_write = current.matches_write(&reading, size, &stamp::with_action(&reading.tags, entry, token));
-                    let version = if matches_write { current.version } else { String::new() };
+                    let matches_write = current.matches_write(
+                        &reading,
+                        size,
+                        &stamp::with_action(&reading.tags, entry, token),
+                    );
+                    let version = if matches_write {
+                        current.version
+                    } else {
+                        String::new()
+                    };
                     Proof::Effect(self.receipt(entry, &reading, size, version, now))
                 });
             }
@@ -189,9 +317,15 @@ impl AzureTarget {
                 return Ok(Proof::Absence); // By an earlier proof or fence.
             }
             if current.version != reading.version {
-                return Ok(Proof::Neither(format!("{} was changed since it was read", label(&self.at))));
+                return Ok(Proof::Neither(format!(
+                    "{} was changed since it was read",
+                    label(&self.at)
+                )));
             }
-            match self.raise(&current, fence_above(token, current.snapshot.token)).await {
+            match self
+                .raise(&current, fence_above(token, current.snapshot.token))
+                .await
+            {
                 Ok(()) => return Ok(Proof::Absence),
                 Err(PortError::Conflict { .. }) => {}
                 Err(error) => return Err(error),
@@ -203,13 +337,26 @@ impl AzureTarget {
     /// Raises the fence, provided that the resource still has the version that was
     /// read. Changes nothing else.
     async fn raise(&self, current: &Reading, fence: FencingToken) -> PortResult<()> {
-        self.write(current, None, &stamp::with_fence(&current.tags, fence, &current.version), self.write_deadline()).await.map(drop)
+        self.write(
+            current,
+            None,
+            &stamp::with_fence(&current.tags, fence, &current.version),
+            self.write_deadline(),
+        )
+        .await
+        .map(drop)
     }
 
     pub(crate) async fn fence(&self, token: FencingToken) -> PortResult<()> {
         for _ in 0..ATTEMPTS_MAX {
-            let Some(current) = self.read().await? else { return Ok(()) };
-            if current.snapshot.token.is_some_and(|existing| existing >= token) {
+            let Some(current) = self.read().await? else {
+                return Ok(());
+            };
+            if current
+                .snapshot
+                .token
+                .is_some_and(|existing| existing >= token)
+            {
                 return Ok(());
             }
             match self.raise(&current, token).await {

@@ -25,9 +25,18 @@ pub(super) enum Progress {
 
 /// Polls an accepted operation until it has finished or the deadline is near.
 /// Unreadable responses are ignored.
-pub(super) async fn poll_operation(api: &Api, what: &str, accepted: &Response, until: Instant) -> Progress {
-    let Some((url, has_status)) = address(accepted) else { return Progress::Succeeded };
-    let mut pause_s = accepted.retry_after().map_or(PAUSE_S, |delay| delay.as_secs());
+pub(super) async fn poll_operation(
+    api: &Api,
+    what: &str,
+    accepted: &Response,
+    until: Instant,
+) -> Progress {
+    let Some((url, has_status)) = address(accepted) else {
+        return Progress::Succeeded;
+    };
+    let mut pause_s = accepted
+        .retry_after()
+        .map_or(PAUSE_S, |delay| delay.as_secs());
     loop {
         // There must be time for another pause and response.
         let pause = Duration::from_secs(pause_s).max(PAUSE_MIN);
@@ -43,7 +52,9 @@ pub(super) async fn poll_operation(api: &Api, what: &str, accepted: &Response, u
             }
             Err(_) => continue,
         };
-        pause_s = polled.retry_after().map_or(PAUSE_S, |delay| delay.as_secs());
+        pause_s = polled
+            .retry_after()
+            .map_or(PAUSE_S, |delay| delay.as_secs());
         match state(&polled, has_status) {
             Ok(Progress::Running) | Err(_) => {}
             Ok(over) => return over,
@@ -78,7 +89,11 @@ fn state(polled: &Response, has_status: bool) -> PortResult<Progress> {
         Some("Succeeded") => Progress::Succeeded,
         Some(ended @ ("Failed" | "Canceled")) => {
             let text = |name: &str| body["error"][name].as_str().unwrap_or_default();
-            Progress::Failed(sanitize(&format!("{ended}: {}: {}", text("code"), text("message"))))
+            Progress::Failed(sanitize(&format!(
+                "{ended}: {}: {}",
+                text("code"),
+                text("message")
+            )))
         }
         _ => Progress::Running,
     })
@@ -89,22 +104,60 @@ mod tests {
     use super::*;
 
     fn response(status: u16, headers: &[(&'static str, &str)], body: &str) -> Response {
-        let headers =
-            headers.iter().map(|(name, value)| (reqwest::header::HeaderName::from_static(name), value.parse().unwrap())).collect();
-        Response { is_truncated: false, status, headers, body: body.as_bytes().to_vec() }
+        let headers = headers
+            .iter()
+            .map(|(name, value)| {
+                (
+                    reqwest::header::HeaderName::from_static(name),
+                    value.parse().unwrap(),
+                )
+            })
+            .collect();
+        Response {
+            is_truncated: false,
+            status,
+            headers,
+            body: body.as_bytes().to_vec(),
+        }
     }
 
     #[test]
     fn supports_both_polling_headers() {
         let operation = ("azure-asyncoperation", "https://h/o");
-        assert_eq!(address(&response(201, &[operation, ("location", "https://h/l")], "")), Some(("https://h/o".into(), true)));
-        assert_eq!(address(&response(202, &[("location", "https://h/l")], "")), Some(("https://h/l".into(), false)));
+        assert_eq!(
+            address(&response(
+                201,
+                &[operation, ("location", "https://h/l")],
+                ""
+            )),
+            Some(("https://h/o".into(), true))
+        );
+        assert_eq!(
+            address(&response(202, &[("location", "https://h/l")], "")),
+            Some(("https://h/l".into(), false))
+        );
         assert_eq!(address(&response(200, &[], "")), None);
         assert_eq!(state(&response(202, &[], ""), false), Ok(Progress::Running));
-        assert_eq!(state(&response(200, &[], ""), false), Ok(Progress::Succeeded));
-        assert_eq!(state(&response(200, &[], r#"{"status":"InProgress"}"#), true), Ok(Progress::Running));
-        assert_eq!(state(&response(200, &[], r#"{"status":"Succeeded"}"#), true), Ok(Progress::Succeeded));
-        let failed = state(&response(200, &[], r#"{"status":"Failed","error":{"code":"QuotaExceeded","message":"m"}}"#), true);
+        assert_eq!(
+            state(&response(200, &[], ""), false),
+            Ok(Progress::Succeeded)
+        );
+        assert_eq!(
+            state(&response(200, &[], r#"{"status":"InProgress"}"#), true),
+            Ok(Progress::Running)
+        );
+        assert_eq!(
+            state(&response(200, &[], r#"{"status":"Succeeded"}"#), true),
+            Ok(Progress::Succeeded)
+        );
+        let failed = state(
+            &response(
+                200,
+                &[],
+                r#"{"status":"Failed","error":{"code":"QuotaExceeded","message":"m"}}"#,
+            ),
+            true,
+        );
         assert!(matches!(failed, Ok(Progress::Failed(why)) if why.contains("QuotaExceeded")));
         assert!(state(&response(500, &[], ""), true).is_err());
     }

@@ -10,9 +10,18 @@ pub(super) const VERSION: &str = "2022-04-01";
 pub(super) fn allow(list: &Value, action: &str) -> Option<bool> {
     let roles = list.get("value")?.as_array()?;
     let any = |role: &Value, field: &str| {
-        role[field].as_array().is_some_and(|patterns| patterns.iter().filter_map(Value::as_str).any(|pattern| matches(pattern, action)))
+        role[field].as_array().is_some_and(|patterns| {
+            patterns
+                .iter()
+                .filter_map(Value::as_str)
+                .any(|pattern| matches(pattern, action))
+        })
     };
-    Some(roles.iter().any(|role| any(role, "actions") && !any(role, "notActions")))
+    Some(
+        roles
+            .iter()
+            .any(|role| any(role, "actions") && !any(role, "notActions")),
+    )
 }
 
 #[cfg(test)]
@@ -27,10 +36,18 @@ mod tests {
         for (actions, not_actions, allowed) in [
             (json!(["*"]), json!([]), true),
             (json!(["Microsoft.Compute/*"]), json!([]), true),
-            (json!(["microsoft.compute/virtualmachinescalesets/WRITE"]), json!([]), true),
+            (
+                json!(["microsoft.compute/virtualmachinescalesets/WRITE"]),
+                json!([]),
+                true,
+            ),
             (json!(["*/read"]), json!([]), false),
             (json!(["*"]), json!(["Microsoft.Compute/*/write"]), false),
-            (json!(["Microsoft.Compute/virtualMachineScaleSets"]), json!([]), false),
+            (
+                json!(["Microsoft.Compute/virtualMachineScaleSets"]),
+                json!([]),
+                false,
+            ),
             (json!([]), json!([]), false),
         ] {
             let list = json!({"value": [{"actions": actions, "notActions": not_actions}]});

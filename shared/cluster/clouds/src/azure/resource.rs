@@ -12,7 +12,14 @@ use serde_json::{Map, Value, json};
 const IDLE_STATES: [&str; 3] = ["Succeeded", "Failed", "Canceled"];
 /// Properties of an agent pool that Azure sets itself, or that a change of
 /// the size must not affect.
-const NOT_WRITTEN: [&str; 6] = ["provisioningState", "eTag", "currentOrchestratorVersion", "nodeImageVersion", "powerState", "status"];
+const NOT_WRITTEN: [&str; 6] = [
+    "provisioningState",
+    "eTag",
+    "currentOrchestratorVersion",
+    "nodeImageVersion",
+    "powerState",
+    "status",
+];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Resource {
@@ -20,7 +27,8 @@ pub(super) enum Resource {
     Vmss { path: String },
 }
 
-/// The state of a resource before a claim, stored in [`picket_core::ports::TargetSnapshot::content`].
+/// The state of a resource before a claim, stored in
+/// [`picket_core::ports::TargetSnapshot::content`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Reading {
     pub snapshot: Snapshot,
@@ -36,8 +44,14 @@ pub(super) struct Reading {
 }
 
 impl Reading {
-    /// Returns true if the resource equals `before` with `size` and `tags` applied, which means that it has not changed since that write.
-    pub(super) fn matches_write(&self, before: &Self, size: u32, tags: &Map<String, Value>) -> bool {
+    /// Returns true if the resource equals `before` with `size` and `tags` applied, which means
+    /// that it has not changed since that write.
+    pub(super) fn matches_write(
+        &self,
+        before: &Self,
+        size: u32,
+        tags: &Map<String, Value>,
+    ) -> bool {
         let others = |reading: &Self| {
             let mut rest = reading.rest.clone();
             rest.retain(|name, _| name != "count" && name != "capacity");
@@ -51,15 +65,32 @@ impl Resource {
     /// Returns `None` if the target belongs to another cloud. The settings were validated, so the
     /// names contain no special characters of URLs.
     pub(super) fn of(target: &CloudTarget) -> Option<Self> {
-        let group = |subscription: &str, group: &str| format!("/subscriptions/{subscription}/resourceGroups/{group}/providers");
+        let group = |subscription: &str, group: &str| {
+            format!("/subscriptions/{subscription}/resourceGroups/{group}/providers")
+        };
         match target {
-            CloudTarget::AksPool { subscription, resource_group, cluster, pool } => {
-                let path = format!("Microsoft.ContainerService/managedClusters/{cluster}/agentPools/{pool}");
-                Some(Self::AksPool { path: format!("{}/{path}", group(subscription, resource_group)) })
+            CloudTarget::AksPool {
+                subscription,
+                resource_group,
+                cluster,
+                pool,
+            } => {
+                let path = format!(
+                    "Microsoft.ContainerService/managedClusters/{cluster}/agentPools/{pool}"
+                );
+                Some(Self::AksPool {
+                    path: format!("{}/{path}", group(subscription, resource_group)),
+                })
             }
-            CloudTarget::Vmss { subscription, resource_group, name } => {
+            CloudTarget::Vmss {
+                subscription,
+                resource_group,
+                name,
+            } => {
                 let path = format!("Microsoft.Compute/virtualMachineScaleSets/{name}");
-                Some(Self::Vmss { path: format!("{}/{path}", group(subscription, resource_group)) })
+                Some(Self::Vmss {
+                    path: format!("{}/{path}", group(subscription, resource_group)),
+                })
             }
             CloudTarget::Ecs { .. } | CloudTarget::Asg { .. } => None,
         }
@@ -101,7 +132,12 @@ impl Resource {
 
     /// Builds a write that sets the tags and optionally the size. All other fields keep
     /// the values that were read.
-    pub(super) fn write(&self, reading: &Reading, size: Option<u32>, tags: &Map<String, Value>) -> (Method, Value) {
+    pub(super) fn write(
+        &self,
+        reading: &Reading,
+        size: Option<u32>,
+        tags: &Map<String, Value>,
+    ) -> (Method, Value) {
         let mut rest = reading.rest.clone();
         match self {
             Self::AksPool { .. } => {
@@ -124,13 +160,32 @@ impl Resource {
 }
 
 fn agent_pool(body: &Value) -> Result<Reading, String> {
-    let properties = body["properties"].as_object().ok_or("it has no properties")?;
-    let text = |name: &str| properties.get(name).and_then(Value::as_str).unwrap_or_default();
-    let tags = properties.get("tags").and_then(Value::as_object).cloned().unwrap_or_default();
-    let autoscaled = properties.get("enableAutoScaling").and_then(Value::as_bool).unwrap_or(false);
-    let stopped = properties.get("powerState").is_some_and(|power| power["code"] == "Stopped");
+    let properties = body["properties"]
+        .as_object()
+        .ok_or("it has no properties")?;
+    let text = |name: &str| {
+        properties
+            .get(name)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+    };
+    let tags = properties
+        .get("tags")
+        .and_then(Value::as_object)
+        .cloned()
+        .unwrap_or_default();
+    let autoscaled = properties
+        .get("enableAutoScaling")
+        .and_then(Value::as_bool)
+        .unwrap_or(false);
+    let stopped = properties
+        .get("powerState")
+        .is_some_and(|power| power["code"] == "Stopped");
     let (size_is_held, hands_off) = if autoscaled {
-        (Some("the cluster's autoscaler sets its size; set its bounds instead"), None)
+        (
+            Some("the cluster's autoscaler sets its size; set its bounds instead"),
+            None,
+        )
     } else if text("type") == "VirtualMachines" {
         (Some("its size is set per kind of machine"), None)
     } else {
@@ -139,9 +194,23 @@ fn agent_pool(body: &Value) -> Result<Reading, String> {
     let mut rest = properties.clone();
     rest.retain(|name, _| !NOT_WRITTEN.contains(&name.as_str()));
     rest.remove("tags");
-    let version = properties.get("eTag").and_then(Value::as_str).ok_or("it has no eTag")?;
+    let version = properties
+        .get("eTag")
+        .and_then(Value::as_str)
+        .ok_or("it has no eTag")?;
     let size = properties.get("count").and_then(Value::as_u64);
-    reading(body, Parts { version, size, state: text("provisioningState"), tags, rest, size_is_held, hands_off })
+    reading(
+        body,
+        Parts {
+            version,
+            size,
+            state: text("provisioningState"),
+            tags,
+            rest,
+            size_is_held,
+            hands_off,
+        },
+    )
 }
 
 fn scale_set(body: &Value) -> Result<Reading, String> {
@@ -149,10 +218,27 @@ fn scale_set(body: &Value) -> Result<Reading, String> {
     let rest = body["sku"].as_object().cloned().ok_or("it has no sku")?;
     let version = body["etag"].as_str().ok_or("it has no etag")?;
     let size = rest.get("capacity").and_then(Value::as_u64);
-    let of_aks = tags.keys().any(|name| name.to_ascii_lowercase().starts_with("aks-managed"));
-    let hands_off = of_aks.then_some("it belongs to an AKS cluster: its agent pool is the target to name");
-    let state = body.pointer("/properties/provisioningState").and_then(Value::as_str).unwrap_or_default();
-    reading(body, Parts { version, size, state, tags, rest, size_is_held: None, hands_off })
+    let of_aks = tags
+        .keys()
+        .any(|name| name.to_ascii_lowercase().starts_with("aks-managed"));
+    let hands_off =
+        of_aks.then_some("it belongs to an AKS cluster: its agent pool is the target to name");
+    let state = body
+        .pointer("/properties/provisioningState")
+        .and_then(Value::as_str)
+        .unwrap_or_default();
+    reading(
+        body,
+        Parts {
+            version,
+            size,
+            state,
+            tags,
+            rest,
+            size_is_held: None,
+            hands_off,
+        },
+    )
 }
 
 struct Parts<'a> {
@@ -166,12 +252,22 @@ struct Parts<'a> {
 }
 
 fn reading(body: &Value, parts: Parts<'_>) -> Result<Reading, String> {
-    let Parts { version, size, state, tags, rest, size_is_held, hands_off } = parts;
+    let Parts {
+        version,
+        size,
+        state,
+        tags,
+        rest,
+        size_is_held,
+        hands_off,
+    } = parts;
     let at_rest = IDLE_STATES.contains(&state);
     let managed = stamp::read(&tags, stamp::MANAGED) != Some("false");
     let snapshot = Snapshot {
         id: body["id"].as_str().unwrap_or_default().to_owned(),
-        size: size.and_then(|size| u32::try_from(size).ok()).ok_or("the instance count is missing")?,
+        size: size
+            .and_then(|size| u32::try_from(size).ok())
+            .ok_or("the instance count is missing")?,
         running: None,
         size_min: None,
         size_max: None,
@@ -180,12 +276,22 @@ fn reading(body: &Value, parts: Parts<'_>) -> Result<Reading, String> {
         kept: None,
         size_is_held: size_is_held.map(str::to_owned),
         restart_is_held: None,
-        hands_off: if managed { hands_off.map(str::to_owned) } else { Some(format!("it is tagged {}=false", stamp::MANAGED)) },
+        hands_off: if managed {
+            hands_off.map(str::to_owned)
+        } else {
+            Some(format!("it is tagged {}=false", stamp::MANAGED))
+        },
         busy: (!at_rest).then(|| format!("an operation is in progress ({})", sanitize(state))),
         action_id: stamp::read(&tags, stamp::ACTION_ID).map(str::to_owned),
         token: stamp::token(&tags),
     };
-    Ok(Reading { snapshot, version: version.to_owned(), tags, rest, failed: at_rest && state != "Succeeded" })
+    Ok(Reading {
+        snapshot,
+        version: version.to_owned(),
+        tags,
+        rest,
+        failed: at_rest && state != "Succeeded",
+    })
 }
 
 #[cfg(test)]
@@ -201,8 +307,19 @@ mod tests {
     fn pool_write_omits_read_only_properties() {
         let pool_at = Resource::AksPool { path: "/p".into() };
         let reading = pool_at.read(&pool()).unwrap();
-        assert_eq!((reading.snapshot.size, reading.version.as_str(), reading.failed), (3, "e1", false));
-        let tags = stamp::with_action(&reading.tags, &"act-1".into(), picket_core::scope::FencingToken(7));
+        assert_eq!(
+            (
+                reading.snapshot.size,
+                reading.version.as_str(),
+                reading.failed
+            ),
+            (3, "e1", false)
+        );
+        let tags = stamp::with_action(
+            &reading.tags,
+            &"act-1".into(),
+            picket_core::scope::FencingToken(7),
+        );
         let (method, body) = pool_at.write(&reading, Some(5), &tags);
         assert_eq!(method, Method::PUT);
         assert_eq!(
@@ -220,12 +337,35 @@ mod tests {
             pool.pointer_mut(parent).unwrap()[name] = value;
             agent_pool(&pool).unwrap()
         };
-        assert!(with("/properties/enableAutoScaling", json!(true)).snapshot.size_is_held.is_some());
-        assert!(with("/properties/powerState", json!({"code": "Stopped"})).snapshot.hands_off.is_some());
-        assert!(with("/properties/tags", json!({"Picket.dev.Managed": "false"})).snapshot.hands_off.is_some());
-        assert!(with("/properties/provisioningState", json!("Updating")).snapshot.busy.is_some());
+        assert!(
+            with("/properties/enableAutoScaling", json!(true))
+                .snapshot
+                .size_is_held
+                .is_some()
+        );
+        assert!(
+            with("/properties/powerState", json!({"code": "Stopped"}))
+                .snapshot
+                .hands_off
+                .is_some()
+        );
+        assert!(
+            with("/properties/tags", json!({"Picket.dev.Managed": "false"}))
+                .snapshot
+                .hands_off
+                .is_some()
+        );
+        assert!(
+            with("/properties/provisioningState", json!("Updating"))
+                .snapshot
+                .busy
+                .is_some()
+        );
         assert!(with("/properties/provisioningState", json!("Failed")).failed);
-        assert!(agent_pool(&json!({"properties": {"count": 1}})).is_err(), "without an eTag there is no condition");
+        assert!(
+            agent_pool(&json!({"properties": {"count": 1}})).is_err(),
+            "without an eTag there is no condition"
+        );
     }
 
     #[test]
@@ -235,8 +375,17 @@ mod tests {
         let set = Resource::Vmss { path: "/v".into() };
         let reading = set.read(&body).unwrap();
         let (method, write) = set.write(&reading, Some(4), &Map::new());
-        assert_eq!((method, write), (Method::PATCH, json!({"sku": {"name": "D4", "tier": "Standard", "capacity": 4}, "tags": {}})));
-        assert_eq!(set.write(&reading, None, &Map::new()).1, json!({"tags": {}}));
+        assert_eq!(
+            (method, write),
+            (
+                Method::PATCH,
+                json!({"sku": {"name": "D4", "tier": "Standard", "capacity": 4}, "tags": {}})
+            )
+        );
+        assert_eq!(
+            set.write(&reading, None, &Map::new()).1,
+            json!({"tags": {}})
+        );
         let mut owned = body;
         owned["tags"] = json!({"aks-managed-poolName": "apps"});
         assert!(set.read(&owned).unwrap().snapshot.hands_off.is_some());

@@ -24,7 +24,10 @@ pub(super) const TAGS_MAX: usize = 50;
 
 /// Returns the value of a tag.
 pub(super) fn read<'a>(tags: &'a Map<String, Value>, name: &str) -> Option<&'a str> {
-    tags.iter().find(|(key, _)| key.eq_ignore_ascii_case(name))?.1.as_str()
+    tags.iter()
+        .find(|(key, _)| key.eq_ignore_ascii_case(name))?
+        .1
+        .as_str()
 }
 
 /// Returns the highest token on the resource.
@@ -33,13 +36,33 @@ pub(super) fn token(tags: &Map<String, Value>) -> Option<FencingToken> {
 }
 
 /// Returns the tags with the stamp of an action.
-pub(super) fn with_action(tags: &Map<String, Value>, entry: &EntryId, token: FencingToken) -> Map<String, Value> {
-    with(tags, &[(ACTION_ID, entry.to_string()), (FENCING_TOKEN, token.to_string())])
+pub(super) fn with_action(
+    tags: &Map<String, Value>,
+    entry: &EntryId,
+    token: FencingToken,
+) -> Map<String, Value> {
+    with(
+        tags,
+        &[
+            (ACTION_ID, entry.to_string()),
+            (FENCING_TOKEN, token.to_string()),
+        ],
+    )
 }
 
 /// Returns the tags with a fence raised on `version`.
-pub(super) fn with_fence(tags: &Map<String, Value>, fence: FencingToken, version: &str) -> Map<String, Value> {
-    with(tags, &[(FENCING_TOKEN, fence.to_string()), (FENCED_VERSION, version_digest(version))])
+pub(super) fn with_fence(
+    tags: &Map<String, Value>,
+    fence: FencingToken,
+    version: &str,
+) -> Map<String, Value> {
+    with(
+        tags,
+        &[
+            (FENCING_TOKEN, fence.to_string()),
+            (FENCED_VERSION, version_digest(version)),
+        ],
+    )
 }
 
 /// Returns true if the current fence was raised on exactly this version.
@@ -49,7 +72,8 @@ pub(super) fn was_fenced_on(tags: &Map<String, Value>, version: &str) -> bool {
 
 /// Returns true if the entry's id is valid as a tag value.
 pub(super) fn is_valid_tag_value(entry: &EntryId) -> bool {
-    (1..=VALUE_MAX).contains(&entry.as_str().chars().count()) && !entry.as_str().chars().any(char::is_control)
+    (1..=VALUE_MAX).contains(&entry.as_str().chars().count())
+        && !entry.as_str().chars().any(char::is_control)
 }
 
 /// Returns a digest, because ETags can have any length and contain quotes.
@@ -59,8 +83,15 @@ fn version_digest(version: &str) -> String {
 
 fn with(tags: &Map<String, Value>, set: &[(&str, String)]) -> Map<String, Value> {
     let keep = |key: &String| !set.iter().any(|(name, _)| key.eq_ignore_ascii_case(name));
-    let mut made: Map<String, Value> = tags.iter().filter(|(key, _)| keep(key)).map(|(key, value)| (key.clone(), value.clone())).collect();
-    made.extend(set.iter().map(|(name, value)| ((*name).to_owned(), json!(value))));
+    let mut made: Map<String, Value> = tags
+        .iter()
+        .filter(|(key, _)| keep(key))
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect();
+    made.extend(
+        set.iter()
+            .map(|(name, value)| ((*name).to_owned(), json!(value))),
+    );
     made
 }
 
@@ -70,20 +101,32 @@ mod tests {
 
     #[test]
     fn other_tags_stay_and_case_does_not_matter() {
-        let Value::Object(tags) = json!({"owner": "shop", "Picket.Dev.Fencing-Token": "3"}) else { unreachable!() };
+        let Value::Object(tags) = json!({"owner": "shop", "Picket.Dev.Fencing-Token": "3"}) else {
+            unreachable!()
+        };
         assert_eq!(token(&tags), Some(FencingToken(3)));
         let made = with_action(&tags, &"act-1".into(), FencingToken(7));
         assert_eq!(made.len(), 3);
-        assert_eq!((read(&made, ACTION_ID), token(&made), read(&made, "owner")), (Some("act-1"), Some(FencingToken(7)), Some("shop")));
+        assert_eq!(
+            (read(&made, ACTION_ID), token(&made), read(&made, "owner")),
+            (Some("act-1"), Some(FencingToken(7)), Some("shop"))
+        );
         let fenced = with_fence(&made, FencingToken(8), "\"v1\"");
         assert!(was_fenced_on(&fenced, "\"v1\"") && !was_fenced_on(&fenced, "\"v2\""));
-        assert_eq!(read(&fenced, ACTION_ID), Some("act-1"), "a fence keeps the action id");
+        assert_eq!(
+            read(&fenced, ACTION_ID),
+            Some("act-1"),
+            "a fence keeps the action id"
+        );
     }
 
     #[test]
     fn tag_names_are_valid_on_azure() {
         for name in [ACTION_ID, FENCING_TOKEN, FENCED_VERSION, MANAGED] {
-            assert!(!name.contains(['<', '>', '%', '&', '\\', '?', '/']), "{name}");
+            assert!(
+                !name.contains(['<', '>', '%', '&', '\\', '?', '/']),
+                "{name}"
+            );
         }
     }
 }

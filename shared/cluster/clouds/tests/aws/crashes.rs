@@ -10,8 +10,20 @@ use picket_executor_conformance::{NOW, Sink as _, claimed};
 
 const CALLS_MAX: usize = 12;
 
-async fn prove(executor: &CloudExecutor, fixture: &Fixture<'_>, before: &TargetSnapshot) -> Result<Proof, PortError> {
-    executor.prove(&"act-1".into(), FencingToken(7), &fixture.act(), before, NOW).await
+async fn prove(
+    executor: &CloudExecutor,
+    fixture: &Fixture<'_>,
+    before: &TargetSnapshot,
+) -> Result<Proof, PortError> {
+    executor
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &fixture.act(),
+            before,
+            NOW,
+        )
+        .await
 }
 
 /// Executes the action until its call number `at` meets the fault, and drops it there. Returns
@@ -20,7 +32,13 @@ async fn crash(fixture: &Fixture<'_>, before: &TargetSnapshot, at: usize, fault:
     let gate = &fixture.cloud.proxy.gate;
     gate.arm(at, fault);
     let (executor, work) = (fixture.executor(), fixture.act());
-    let ended = gate.run_until_fault(async { executor.execute(&claimed("act-1", &work, 7), before, NOW).await }).await;
+    let ended = gate
+        .run_until_fault(async {
+            executor
+                .execute(&claimed("act-1", &work, 7), before, NOW)
+                .await
+        })
+        .await;
     gate.disarm();
     match ended {
         None => true,
@@ -59,29 +77,52 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 // recognise an effect.
                 match prove(&fixture.non_waiting(), &fixture, &before).await {
                     Ok(Proof::Effect(_)) => assert_eq!(effects, 1, "{kind:?} {fault:?} at {at}"),
-                    Err(PortError::Refused { why, .. }) => assert!(why.contains("is not known yet"), "{why}"),
+                    Err(PortError::Refused { why, .. }) => {
+                        assert!(why.contains("is not known yet"), "{why}")
+                    }
                     other => panic!("{kind:?} {fault:?} at {at}: {other:?}"),
                 }
                 for _ in 0..2 {
                     let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
-                    assert!(is_true(&proof, effects), "{kind:?} {fault:?} at {at}: {proof:?}, {effects} effects");
-                    let name = format!("{kind:?} {}", format!("{proof:?}").split('(').next().unwrap());
+                    assert!(
+                        is_true(&proof, effects),
+                        "{kind:?} {fault:?} at {at}: {proof:?}, {effects} effects"
+                    );
+                    let name = format!(
+                        "{kind:?} {}",
+                        format!("{proof:?}").split('(').next().unwrap()
+                    );
                     *outcomes.entry(name).or_default() += 1;
                 }
                 assert_eq!(fixture.changes().await, effects, "a proof changes nothing");
                 // The next action must be possible.
-                let next = fixture.work(picket_core::action::Remediation::Scale { replicas: 6, from: 3 });
+                let next = fixture.work(picket_core::action::Remediation::Scale {
+                    replicas: 6,
+                    from: 3,
+                });
                 let before = fixture.executor().prepare(&next).await.unwrap();
-                fixture.executor().execute(&claimed("act-2", &next, 9), &before, NOW).await.unwrap();
+                fixture
+                    .executor()
+                    .execute(&claimed("act-2", &next, 9), &before, NOW)
+                    .await
+                    .unwrap();
             }
             // The steps are compare, stamp, compare, change. Reading a group takes two calls.
-            let calls = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) { 4 } else { 6 };
+            let calls = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) {
+                4
+            } else {
+                6
+            };
             assert_eq!(crashes, calls, "{kind:?}");
         }
     }
     // The results that docs/clouds.md describes, for each kind.
     for kind in KINDS {
-        assert!(outcomes.contains_key(&format!("{kind:?} Effect")) && outcomes.contains_key(&format!("{kind:?} Absence")), "{outcomes:?}");
+        assert!(
+            outcomes.contains_key(&format!("{kind:?} Effect"))
+                && outcomes.contains_key(&format!("{kind:?} Absence")),
+            "{outcomes:?}"
+        );
         assert_eq!(
             outcomes.contains_key(&format!("{kind:?} Neither")),
             kind != Kind::AsgRestart,
@@ -100,9 +141,18 @@ async fn delayed_call_cannot_land_after_proof() {
             if !crash(&fixture, &before, at, Fault::Hold).await {
                 break;
             }
-            assert!(matches!(prove(&fixture.non_waiting(), &fixture, &before).await, Err(PortError::Refused { .. })), "{kind:?} at {at}");
+            assert!(
+                matches!(
+                    prove(&fixture.non_waiting(), &fixture, &before).await,
+                    Err(PortError::Refused { .. })
+                ),
+                "{kind:?} at {at}"
+            );
             let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
-            assert!(!matches!(proof, Proof::Effect(_)), "{kind:?} at {at}: nothing has landed");
+            assert!(
+                !matches!(proof, Proof::Effect(_)),
+                "{kind:?} at {at}: nothing has landed"
+            );
             let state = (fixture.state().await, fixture.changes().await);
             assert_eq!(state.1, 0);
             cloud.proxy.gate.release().await;
@@ -119,14 +169,25 @@ async fn delayed_call_cannot_land_after_proof() {
 async fn proof_detects_delayed_call_that_landed() {
     let cloud = Cloud::start().await;
     for kind in KINDS {
-        let last = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) { 3 } else { 5 };
+        let last = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) {
+            3
+        } else {
+            5
+        };
         let fixture = cloud.fixture(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         assert!(crash(&fixture, &before, last, Fault::Hold).await);
-        assert!(prove(&fixture.non_waiting(), &fixture, &before).await.is_err(), "it may still land");
+        assert!(
+            prove(&fixture.non_waiting(), &fixture, &before)
+                .await
+                .is_err(),
+            "it may still land"
+        );
         cloud.proxy.gate.release().await;
         assert_eq!(fixture.changes().await, 1, "the signature was still valid");
-        let proof = prove(&fixture.non_waiting(), &fixture, &before).await.unwrap();
+        let proof = prove(&fixture.non_waiting(), &fixture, &before)
+            .await
+            .unwrap();
         assert!(matches!(proof, Proof::Effect(_)), "{kind:?}: {proof:?}");
     }
 }
@@ -135,20 +196,42 @@ async fn proof_detects_delayed_call_that_landed() {
 async fn proof_is_correct_after_lost_response_or_server_error() {
     let cloud = Cloud::start().await;
     for kind in KINDS {
-        let last = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) { 3 } else { 5 };
-        for fault in [Fault::LoseAnswer, Fault::Lose, Fault::Answer(500, "InternalFailure")] {
+        let last = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) {
+            3
+        } else {
+            5
+        };
+        for fault in [
+            Fault::LoseAnswer,
+            Fault::Lose,
+            Fault::Answer(500, "InternalFailure"),
+        ] {
             let fixture = cloud.fixture(kind).await;
             let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
             cloud.proxy.gate.arm(last, fault);
             let executor = fixture.with_short_timeouts();
-            let done = executor.execute(&claimed("act-1", &fixture.act(), 7), &before, NOW).await;
-            assert!(matches!(done, Err(PortError::Timeout { .. })), "{kind:?} {fault:?}: {done:?}: the outcome must be unknown");
+            let done = executor
+                .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+                .await;
+            assert!(
+                matches!(done, Err(PortError::Timeout { .. })),
+                "{kind:?} {fault:?}: {done:?}: the outcome must be unknown"
+            );
             let effects = fixture.changes().await;
             let proof = prove(&executor, &fixture, &before).await.unwrap();
             assert!(is_true(&proof, effects), "{kind:?} {fault:?}: {proof:?}");
-            assert_eq!(matches!(proof, Proof::Effect(_)), effects == 1, "{kind:?} {fault:?}: a visible effect must be proven");
-            let again = executor.execute(&claimed("act-1", &fixture.act(), 7), &before, NOW).await;
-            assert!(matches!(again, Err(PortError::Refused { .. })), "a claim is tried once: {again:?}");
+            assert_eq!(
+                matches!(proof, Proof::Effect(_)),
+                effects == 1,
+                "{kind:?} {fault:?}: a visible effect must be proven"
+            );
+            let again = executor
+                .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+                .await;
+            assert!(
+                matches!(again, Err(PortError::Refused { .. })),
+                "a claim is tried once: {again:?}"
+            );
             assert_eq!(fixture.changes().await, effects);
         }
     }

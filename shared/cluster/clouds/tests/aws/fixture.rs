@@ -3,7 +3,10 @@
 use crate::gate::TestClock;
 use crate::moto::Moto;
 use crate::proxy::Proxy;
-use picket_clouds::{AwsCredentialsFrom, AwsEndpoints, AwsSettings, Clock as _, CloudExecutor, CloudSettings, CloudTarget, SystemClock};
+use picket_clouds::{
+    AwsCredentialsFrom, AwsEndpoints, AwsSettings, Clock as _, CloudExecutor, CloudSettings,
+    CloudTarget, SystemClock,
+};
 use picket_core::action::{Action, Remediation};
 use picket_core::ids::ServiceId;
 use picket_core::proposal::Work;
@@ -23,7 +26,12 @@ pub enum Kind {
     AsgRestart,
 }
 
-pub const KINDS: [Kind; 4] = [Kind::EcsScale, Kind::EcsRestart, Kind::AsgScale, Kind::AsgRestart];
+pub const KINDS: [Kind; 4] = [
+    Kind::EcsScale,
+    Kind::EcsRestart,
+    Kind::AsgScale,
+    Kind::AsgRestart,
+];
 
 /// A moto server with a proxy, shared by independent test cases.
 pub struct Cloud {
@@ -39,14 +47,33 @@ impl Cloud {
         let clock = TestClock::at(SystemClock.now_s());
         let moto = Moto::start().await;
         let proxy = Proxy::start(&moto, clock.clone()).await;
-        moto.ecs("CreateCluster", &json!({"clusterName": "shop"})).await;
+        moto.ecs("CreateCluster", &json!({"clusterName": "shop"}))
+            .await;
         let container = json!({"name": "c", "image": "registry.local/cart:1", "memory": 64});
-        moto.ecs("RegisterTaskDefinition", &json!({"family": "cart", "containerDefinitions": [container]})).await;
-        let launch = [("LaunchConfigurationName", "lc"), ("ImageId", "ami-12c6146b"), ("InstanceType", "t2.micro")];
+        moto.ecs(
+            "RegisterTaskDefinition",
+            &json!({"family": "cart", "containerDefinitions": [container]}),
+        )
+        .await;
+        let launch = [
+            ("LaunchConfigurationName", "lc"),
+            ("ImageId", "ami-12c6146b"),
+            ("InstanceType", "t2.micro"),
+        ];
         moto.autoscaling("CreateLaunchConfiguration", &launch).await;
         let keys = tempfile::tempdir().unwrap();
-        std::fs::write(keys.path().join("credentials"), "[default]\naws_access_key_id = AKID\naws_secret_access_key = hush\n").unwrap();
-        Self { moto, proxy, clock, keys, made: AtomicU64::new(0) }
+        std::fs::write(
+            keys.path().join("credentials"),
+            "[default]\naws_access_key_id = AKID\naws_secret_access_key = hush\n",
+        )
+        .unwrap();
+        Self {
+            moto,
+            proxy,
+            clock,
+            keys,
+            made: AtomicU64::new(0),
+        }
     }
 
     pub async fn fixture(&self, kind: Kind) -> Fixture<'_> {
@@ -65,14 +92,24 @@ impl Cloud {
                     ("DesiredCapacity", "3"),
                     ("AvailabilityZones.member.1", "eu-west-1a"),
                 ];
-                self.moto.autoscaling("CreateAutoScalingGroup", &parameters).await;
+                self.moto
+                    .autoscaling("CreateAutoScalingGroup", &parameters)
+                    .await;
             }
         }
-        Fixture { cloud: self, kind, name, external_changes: AtomicU64::new(0) }
+        Fixture {
+            cloud: self,
+            kind,
+            name,
+            external_changes: AtomicU64::new(0),
+        }
     }
 
     pub fn credentials(&self) -> AwsCredentialsFrom {
-        AwsCredentialsFrom::File { path: self.keys.path().join("credentials"), profile: "default".into() }
+        AwsCredentialsFrom::File {
+            path: self.keys.path().join("credentials"),
+            profile: "default".into(),
+        }
     }
 }
 
@@ -86,16 +123,31 @@ pub struct Fixture<'a> {
 impl Fixture<'_> {
     pub fn settings(&self) -> CloudSettings {
         let target = match self.kind {
-            Kind::EcsScale | Kind::EcsRestart => {
-                CloudTarget::Ecs { region: "eu-west-1".into(), cluster: "shop".into(), service: self.name.clone() }
-            }
-            Kind::AsgScale | Kind::AsgRestart => CloudTarget::Asg { region: "eu-west-1".into(), group: self.name.clone() },
+            Kind::EcsScale | Kind::EcsRestart => CloudTarget::Ecs {
+                region: "eu-west-1".into(),
+                cluster: "shop".into(),
+                service: self.name.clone(),
+            },
+            Kind::AsgScale | Kind::AsgRestart => CloudTarget::Asg {
+                region: "eu-west-1".into(),
+                group: self.name.clone(),
+            },
         };
         let url = Some(self.cloud.proxy.url.clone());
-        let endpoints = AwsEndpoints { ecs: url.clone(), autoscaling: url.clone(), sts: url, instance_metadata: None };
+        let endpoints = AwsEndpoints {
+            ecs: url.clone(),
+            autoscaling: url.clone(),
+            sts: url,
+            instance_metadata: None,
+        };
         CloudSettings {
             targets: [(format!("shop/{}", self.name), target)].into(),
-            aws: AwsSettings { credentials: self.cloud.credentials(), patience_s: LONG_WAIT_S, endpoints, ..AwsSettings::default() },
+            aws: AwsSettings {
+                credentials: self.cloud.credentials(),
+                patience_s: LONG_WAIT_S,
+                endpoints,
+                ..AwsSettings::default()
+            },
             timeout_ms: 8000,
             write_timeout_ms: 30_000,
             ..CloudSettings::default()
@@ -103,7 +155,8 @@ impl Fixture<'_> {
     }
 
     pub fn executor_with(&self, settings: &CloudSettings) -> CloudExecutor {
-        CloudExecutor::with_clock(&"east".into(), settings, Arc::new(self.cloud.clock.clone())).unwrap()
+        CloudExecutor::with_clock(&"east".into(), settings, Arc::new(self.cloud.clock.clone()))
+            .unwrap()
     }
 
     /// Creates an executor that does not wait for signatures to expire.
@@ -121,7 +174,12 @@ impl Fixture<'_> {
     }
 
     pub fn work(&self, remediation: Remediation) -> Work {
-        Work::Do { action: Action { service: ServiceId::new("east", "shop", &self.name), remediation } }
+        Work::Do {
+            action: Action {
+                service: ServiceId::new("east", "shop", &self.name),
+                remediation,
+            },
+        }
     }
 
     async fn service(&self) -> Value {
@@ -130,7 +188,13 @@ impl Fixture<'_> {
     }
 
     async fn group(&self) -> String {
-        self.cloud.moto.autoscaling("DescribeAutoScalingGroups", &[("AutoScalingGroupNames.member.1", &self.name)]).await
+        self.cloud
+            .moto
+            .autoscaling(
+                "DescribeAutoScalingGroups",
+                &[("AutoScalingGroupNames.member.1", &self.name)],
+            )
+            .await
     }
 
     /// Returns the current value of a tag.
@@ -138,7 +202,10 @@ impl Fixture<'_> {
         match self.kind {
             Kind::EcsScale | Kind::EcsRestart => {
                 let service = self.service().await;
-                let tag = service["tags"].as_array()?.iter().find(|tag| tag["key"] == key)?;
+                let tag = service["tags"]
+                    .as_array()?
+                    .iter()
+                    .find(|tag| tag["key"] == key)?;
                 Some(tag["value"].as_str()?.to_owned())
             }
             Kind::AsgScale | Kind::AsgRestart => {
@@ -154,12 +221,24 @@ impl Fixture<'_> {
         self.external_changes.fetch_add(1, Ordering::SeqCst);
         match self.kind {
             Kind::EcsScale | Kind::EcsRestart => {
-                self.cloud.moto.ecs("UpdateService", &json!({"cluster": "shop", "service": self.name, "desiredCount": size})).await;
+                self.cloud
+                    .moto
+                    .ecs(
+                        "UpdateService",
+                        &json!({"cluster": "shop", "service": self.name, "desiredCount": size}),
+                    )
+                    .await;
             }
             Kind::AsgScale | Kind::AsgRestart => {
                 let size = size.to_string();
-                let parameters = [("AutoScalingGroupName", self.name.as_str()), ("DesiredCapacity", size.as_str())];
-                self.cloud.moto.autoscaling("SetDesiredCapacity", &parameters).await;
+                let parameters = [
+                    ("AutoScalingGroupName", self.name.as_str()),
+                    ("DesiredCapacity", size.as_str()),
+                ];
+                self.cloud
+                    .moto
+                    .autoscaling("SetDesiredCapacity", &parameters)
+                    .await;
             }
         }
     }
@@ -176,7 +255,10 @@ impl Sink for Fixture<'_> {
 
     fn act(&self) -> Work {
         self.work(match self.kind {
-            Kind::EcsScale | Kind::AsgScale => Remediation::Scale { replicas: 5, from: 3 },
+            Kind::EcsScale | Kind::AsgScale => Remediation::Scale {
+                replicas: 5,
+                from: 3,
+            },
             Kind::EcsRestart | Kind::AsgRestart => Remediation::RolloutRestart,
         })
     }
@@ -203,7 +285,8 @@ impl Sink for Fixture<'_> {
             Kind::EcsScale | Kind::AsgScale => self.resize(4).await,
             Kind::EcsRestart => {
                 self.external_changes.fetch_add(1, Ordering::SeqCst);
-                let again = json!({"cluster": "shop", "service": self.name, "forceNewDeployment": true});
+                let again =
+                    json!({"cluster": "shop", "service": self.name, "forceNewDeployment": true});
                 self.cloud.moto.ecs("UpdateService", &again).await;
             }
             Kind::AsgRestart => {

@@ -25,22 +25,40 @@ async fn a_web_identity_is_exchanged_and_renewed() {
     let token_file = dir.path().join("token");
     std::fs::write(&token_file, "eyJhbGciOi.hush\n").unwrap();
     let role_arn = "arn:aws:iam::123456789012:role/picket".to_owned();
-    let from = AwsCredentialsFrom::WebIdentity { role_arn, token_file: token_file.clone(), region: "eu-west-1".into() };
+    let from = AwsCredentialsFrom::WebIdentity {
+        role_arn,
+        token_file: token_file.clone(),
+        region: "eu-west-1".into(),
+    };
     let executor = fixture.executor_with(&settings(&fixture, from));
     for _ in 0..3 {
         executor.prepare(&fixture.act()).await.unwrap();
     }
-    assert_eq!(cloud.proxy.times("AssumeRoleWithWebIdentity"), 1, "keys are kept");
-    assert!(*cloud.proxy.tokens_seen.lock().unwrap() >= 3, "the session's token goes with every request");
+    assert_eq!(
+        cloud.proxy.times("AssumeRoleWithWebIdentity"),
+        1,
+        "keys are kept"
+    );
+    assert!(
+        *cloud.proxy.tokens_seen.lock().unwrap() >= 3,
+        "the session's token goes with every request"
+    );
     cloud.clock.advance(3600 - 200);
     executor.prepare(&fixture.act()).await.unwrap();
-    assert_eq!(cloud.proxy.times("AssumeRoleWithWebIdentity"), 2, "and renewed before they expire");
+    assert_eq!(
+        cloud.proxy.times("AssumeRoleWithWebIdentity"),
+        2,
+        "and renewed before they expire"
+    );
     assert!(!format!("{executor:?}").contains("hush"));
     // moto uses the real time for new credentials, so on the test's clock they expire soon.
     cloud.clock.advance(3600);
     std::fs::remove_file(&token_file).unwrap();
     let answer = executor.prepare(&fixture.act()).await;
-    assert!(matches!(&answer, Err(PortError::Unavailable { what, .. }) if what.contains("credentials")), "{answer:?}");
+    assert!(
+        matches!(&answer, Err(PortError::Unavailable { what, .. }) if what.contains("credentials")),
+        "{answer:?}"
+    );
 }
 
 struct Metadata {
@@ -48,8 +66,15 @@ struct Metadata {
     clock: TestClock,
 }
 
-async fn role(State(metadata): State<Arc<Metadata>>, headers: HeaderMap, path: Option<Path<String>>) -> Result<String, StatusCode> {
-    if headers.get("x-aws-ec2-metadata-token").is_none_or(|token| token != "session") {
+async fn role(
+    State(metadata): State<Arc<Metadata>>,
+    headers: HeaderMap,
+    path: Option<Path<String>>,
+) -> Result<String, StatusCode> {
+    if headers
+        .get("x-aws-ec2-metadata-token")
+        .is_none_or(|token| token != "session")
+    {
         return Err(StatusCode::UNAUTHORIZED);
     }
     match path.as_ref().map(|Path(role)| role.as_str()) {
@@ -68,18 +93,29 @@ async fn role(State(metadata): State<Arc<Metadata>>, headers: HeaderMap, path: O
 async fn fetches_instance_role_with_imdsv2() {
     let cloud = Cloud::start().await;
     let fixture = cloud.fixture(Kind::AsgScale).await;
-    let metadata = Arc::new(Metadata { asked: AtomicUsize::new(0), clock: cloud.clock.clone() });
+    let metadata = Arc::new(Metadata {
+        asked: AtomicUsize::new(0),
+        clock: cloud.clock.clone(),
+    });
     let session = |headers: HeaderMap| async move {
-        if headers.contains_key("x-aws-ec2-metadata-token-ttl-seconds") { Ok("session") } else { Err(StatusCode::BAD_REQUEST) }
+        if headers.contains_key("x-aws-ec2-metadata-token-ttl-seconds") {
+            Ok("session")
+        } else {
+            Err(StatusCode::BAD_REQUEST)
+        }
     };
     let app = axum::Router::new()
         .route("/latest/api/token", put(session))
         .route("/latest/meta-data/iam/security-credentials/", get(role))
-        .route("/latest/meta-data/iam/security-credentials/{role}", get(role))
+        .route(
+            "/latest/meta-data/iam/security-credentials/{role}",
+            get(role),
+        )
         .with_state(metadata.clone());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut settings = settings(&fixture, AwsCredentialsFrom::Instance);
-    settings.aws.endpoints.instance_metadata = Some(format!("http://{}", listener.local_addr().unwrap()));
+    settings.aws.endpoints.instance_metadata =
+        Some(format!("http://{}", listener.local_addr().unwrap()));
     tokio::spawn(axum::serve(listener, app).into_future());
     let executor = fixture.executor_with(&settings);
     for expected in [1, 1, 2] {

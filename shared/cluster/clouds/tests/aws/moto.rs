@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
 const START: Duration = Duration::from_secs(60);
 /// A placeholder signature. moto reads the region and the service from it, but does not verify it.
-const DUMMY_AUTHORIZATION: &str =
-    "AWS4-HMAC-SHA256 Credential=AKID/20260101/eu-west-1/SERVICE/aws4_request, SignedHeaders=host, Signature=x";
+const DUMMY_AUTHORIZATION: &str = "AWS4-HMAC-SHA256 \
+                                   Credential=AKID/20260101/eu-west-1/SERVICE/aws4_request, \
+                                   SignedHeaders=host, Signature=x";
 
 /// A running server. Dropping the value stops it.
 pub struct Moto {
@@ -34,7 +35,11 @@ impl Moto {
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
         // Another process may take the port before the server does.
         for _ in 0..5 {
-            let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+            let port = std::net::TcpListener::bind("127.0.0.1:0")
+                .unwrap()
+                .local_addr()
+                .unwrap()
+                .port();
             let child = Command::new(&program)
                 .args(["-H", "127.0.0.1", "-p", &port.to_string()])
                 // Services run as many tasks as desired, so their deployments are complete.
@@ -44,7 +49,11 @@ impl Moto {
                 .stderr(Stdio::null())
                 .spawn()
                 .expect("moto_server runs");
-            let mut moto = Self { child, url: format!("http://127.0.0.1:{port}"), http: http.clone() };
+            let mut moto = Self {
+                child,
+                url: format!("http://127.0.0.1:{port}"),
+                http: http.clone(),
+            };
             if moto.is_up().await {
                 return moto;
             }
@@ -58,7 +67,12 @@ impl Moto {
             if self.child.try_wait().unwrap().is_some() {
                 return false;
             }
-            let answer = self.http.get(format!("{}/moto-api/", self.url)).timeout(Duration::from_secs(2)).send().await;
+            let answer = self
+                .http
+                .get(format!("{}/moto-api/", self.url))
+                .timeout(Duration::from_secs(2))
+                .send()
+                .await;
             if answer.is_ok_and(|answer| answer.status().is_success()) {
                 return true;
             }
@@ -69,19 +83,41 @@ impl Moto {
 
     /// Calls an operation of ECS as another person.
     pub async fn ecs(&self, operation: &str, body: &Value) -> Value {
-        let request = self.http.post(&self.url).header("authorization", DUMMY_AUTHORIZATION.replace("SERVICE", "ecs"));
-        let request = request.header("x-amz-target", format!("AmazonEC2ContainerServiceV20141113.{operation}"));
-        let answer = request.header("content-type", "application/x-amz-json-1.1").body(body.to_string()).send().await.unwrap();
-        assert!(answer.status().is_success(), "{operation}: {}", answer.text().await.unwrap());
+        let request = self.http.post(&self.url).header(
+            "authorization",
+            DUMMY_AUTHORIZATION.replace("SERVICE", "ecs"),
+        );
+        let request = request.header(
+            "x-amz-target",
+            format!("AmazonEC2ContainerServiceV20141113.{operation}"),
+        );
+        let answer = request
+            .header("content-type", "application/x-amz-json-1.1")
+            .body(body.to_string())
+            .send()
+            .await
+            .unwrap();
+        assert!(
+            answer.status().is_success(),
+            "{operation}: {}",
+            answer.text().await.unwrap()
+        );
         answer.json().await.unwrap()
     }
 
     /// Calls an action of Auto Scaling as another person.
     pub async fn autoscaling(&self, action: &str, parameters: &[(&str, &str)]) -> String {
         let mut form = reqwest::Url::parse("http://form/").unwrap();
-        form.query_pairs_mut().extend_pairs([("Action", action), ("Version", "2011-01-01")]).extend_pairs(parameters);
-        let request = self.http.post(&self.url).header("authorization", DUMMY_AUTHORIZATION.replace("SERVICE", "autoscaling"));
-        let request = request.header("content-type", "application/x-www-form-urlencoded").body(form.query().unwrap().to_owned());
+        form.query_pairs_mut()
+            .extend_pairs([("Action", action), ("Version", "2011-01-01")])
+            .extend_pairs(parameters);
+        let request = self.http.post(&self.url).header(
+            "authorization",
+            DUMMY_AUTHORIZATION.replace("SERVICE", "autoscaling"),
+        );
+        let request = request
+            .header("content-type", "application/x-www-form-urlencoded")
+            .body(form.query().unwrap().to_owned());
         let answer = request.send().await.unwrap();
         let (good, text) = (answer.status().is_success(), answer.text().await.unwrap());
         assert!(good, "{action}: {text}");
@@ -98,7 +134,9 @@ fn program() -> PathBuf {
 
 fn make() -> PathBuf {
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let cache = cache.or_else(|| std::env::home_dir().map(|home| home.join(".cache"))).expect("a home directory");
+    let cache = cache
+        .or_else(|| std::env::home_dir().map(|home| home.join(".cache")))
+        .expect("a home directory");
     let venv = cache.join("picket").join("venv-moto");
     let requirements = format!("{HERE}/requirements.txt");
     let wanted = std::fs::read(&requirements).expect("tests/python/requirements.txt");
@@ -106,9 +144,22 @@ fn make() -> PathBuf {
     let stamp = venv.join("requirements.installed");
     if !std::fs::read(&stamp).is_ok_and(|installed| installed == wanted) {
         let hint = "install Python 3 with venv (Debian, Ubuntu: `apt-get install python3-venv`)";
-        run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&venv), hint);
+        run(
+            Command::new("python3")
+                .args(["-m", "venv", "--clear"])
+                .arg(&venv),
+            hint,
+        );
         let mut pip = Command::new(venv.join("bin").join("python"));
-        pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", &requirements]);
+        pip.args([
+            "-m",
+            "pip",
+            "install",
+            "--quiet",
+            "--disable-pip-version-check",
+            "-r",
+            &requirements,
+        ]);
         run(&mut pip, "pip needs a package index that it can reach");
         std::fs::write(&stamp, wanted).expect("the virtual environment can be written to");
     }
@@ -116,6 +167,12 @@ fn make() -> PathBuf {
 }
 
 fn run(command: &mut Command, hint: &str) {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}: {hint}"));
-    assert!(output.status.success(), "{command:?}: {}: {hint}", String::from_utf8_lossy(&output.stderr));
+    let output = command
+        .output()
+        .unwrap_or_else(|error| panic!("{command:?}: {error}: {hint}"));
+    assert!(
+        output.status.success(),
+        "{command:?}: {}: {hint}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }

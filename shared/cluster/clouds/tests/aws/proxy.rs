@@ -51,7 +51,9 @@ impl Proxy {
             moto: moto.url.clone(),
             http: reqwest::Client::builder().no_proxy().build().unwrap(),
         });
-        let app = axum::Router::new().fallback(handle).with_state(proxy.clone());
+        let app = axum::Router::new()
+            .fallback(handle)
+            .with_state(proxy.clone());
         tokio::spawn(axum::serve(listener, app).into_future());
         proxy
     }
@@ -62,12 +64,26 @@ impl Proxy {
 
     /// Returns how many effects a service or group has received.
     pub fn effects(&self, name: &str) -> u64 {
-        let effects = ["UpdateService", "SetDesiredCapacity", "StartInstanceRefresh"];
-        self.done.lock().unwrap().iter().filter(|(operation, on)| effects.contains(&operation.as_str()) && on == name).count() as u64
+        let effects = [
+            "UpdateService",
+            "SetDesiredCapacity",
+            "StartInstanceRefresh",
+        ];
+        self.done
+            .lock()
+            .unwrap()
+            .iter()
+            .filter(|(operation, on)| effects.contains(&operation.as_str()) && on == name)
+            .count() as u64
     }
 
     pub fn times(&self, operation: &str) -> usize {
-        self.done.lock().unwrap().iter().filter(|(done, _)| done == operation).count()
+        self.done
+            .lock()
+            .unwrap()
+            .iter()
+            .filter(|(done, _)| done == operation)
+            .count()
     }
 
     /// Starts an instance refresh as another person. It either ends at once or never.
@@ -78,24 +94,38 @@ impl Proxy {
             return Err("InstanceRefreshInProgress");
         }
         let id = format!("refresh-{}", list.len() + 1);
-        list.push(Refresh { id: id.clone(), started_s: self.clock.now_s(), status });
+        list.push(Refresh {
+            id: id.clone(),
+            started_s: self.clock.now_s(),
+            status,
+        });
         Ok(id)
     }
 
     pub fn newest_refresh(&self, group: &str) -> Option<String> {
-        self.refreshes.lock().unwrap().get(group).and_then(|list| list.last()).map(|refresh| refresh.id.clone())
+        self.refreshes
+            .lock()
+            .unwrap()
+            .get(group)
+            .and_then(|list| list.last())
+            .map(|refresh| refresh.id.clone())
     }
 
     fn described(&self, group: &str) -> String {
         let refreshes = self.refreshes.lock().unwrap();
-        let members = refreshes.get(group).into_iter().flatten().rev().map(|refresh| {
-            let started = httpdate_iso(refresh.started_s);
-            format!(
-                "<member><InstanceRefreshId>{}</InstanceRefreshId><AutoScalingGroupName>{group}</AutoScalingGroupName><Status>{}</Status>\
+        let members = refreshes
+            .get(group)
+            .into_iter()
+            .flatten()
+            .rev()
+            .map(|refresh| {
+                let started = httpdate_iso(refresh.started_s);
+                format!(
+                    "<member><InstanceRefreshId>{}</InstanceRefreshId><AutoScalingGroupName>{group}</AutoScalingGroupName><Status>{}</Status>\
                  <StartTime>{started}</StartTime></member>",
-                refresh.id, refresh.status
-            )
-        });
+                    refresh.id, refresh.status
+                )
+            });
         let members: String = members.collect();
         format!(
             "<DescribeInstanceRefreshesResponse xmlns=\"http://autoscaling.amazonaws.com/doc/2011-01-01/\"><DescribeInstanceRefreshesResult>\
@@ -108,8 +138,12 @@ impl Proxy {
     async fn serve(&self, headers: &HeaderMap, body: &Bytes) -> Response {
         let call = Call::read(headers, body);
         if call.service != "sts" {
-            let signed = headers.get("x-amz-date").and_then(|at| seconds_of(at.to_str().ok()?));
-            let Some(signed) = signed else { return call.error(403, "MissingAuthenticationToken") };
+            let signed = headers
+                .get("x-amz-date")
+                .and_then(|at| seconds_of(at.to_str().ok()?));
+            let Some(signed) = signed else {
+                return call.error(403, "MissingAuthenticationToken");
+            };
             if (self.now_s() - signed).abs() > LIFE_S {
                 return call.error(403, "SignatureDoesNotMatch: Signature expired");
             }
@@ -118,10 +152,22 @@ impl Proxy {
             *self.tokens_seen.lock().unwrap() += 1;
         }
         let response = match call.operation.as_str() {
-            "DescribeInstanceRefreshes" => (StatusCode::OK, self.described(&call.name)).into_response(),
+            "DescribeInstanceRefreshes" => {
+                (StatusCode::OK, self.described(&call.name)).into_response()
+            }
             "StartInstanceRefresh" => {
-                assert_eq!(call.form.get("Preferences.AutoRollback").map(String::as_str), Some("false"));
-                assert_eq!(call.form.get("Preferences.MinHealthyPercentage").map(String::as_str), Some("90"));
+                assert_eq!(
+                    call.form
+                        .get("Preferences.AutoRollback")
+                        .map(String::as_str),
+                    Some("false")
+                );
+                assert_eq!(
+                    call.form
+                        .get("Preferences.MinHealthyPercentage")
+                        .map(String::as_str),
+                    Some("90")
+                );
                 match self.refresh(&call.name, "Successful") {
                     Ok(id) => format!(
                         "<StartInstanceRefreshResponse><StartInstanceRefreshResult><InstanceRefreshId>{id}</InstanceRefreshId>\
@@ -141,7 +187,13 @@ impl Proxy {
 
     async fn forward(&self, headers: &HeaderMap, body: &Bytes) -> Response {
         let mut request = self.http.post(&self.moto).body(body.clone());
-        for name in ["authorization", "content-type", "x-amz-date", "x-amz-target", "x-amz-security-token"] {
+        for name in [
+            "authorization",
+            "content-type",
+            "x-amz-date",
+            "x-amz-target",
+            "x-amz-security-token",
+        ] {
             if let Some(value) = headers.get(name) {
                 request = request.header(name, value);
             }
@@ -159,7 +211,9 @@ async fn handle(State(proxy): State<Arc<Proxy>>, headers: HeaderMap, body: Bytes
         let mut response = match handling {
             Handling::Lost => std::future::pending().await,
             Handling::Reject(status, code) => Call::read(&headers, &body).error(status, code),
-            Handling::Forward | Handling::Unanswered | Handling::Late => proxy.serve(&headers, &body).await,
+            Handling::Forward | Handling::Unanswered | Handling::Late => {
+                proxy.serve(&headers, &body).await
+            }
         };
         match handling {
             Handling::Unanswered => {
@@ -170,7 +224,9 @@ async fn handle(State(proxy): State<Arc<Proxy>>, headers: HeaderMap, body: Bytes
             _ => {}
         }
         let at = UNIX_EPOCH + Duration::from_secs(u64::try_from(proxy.now_s()).unwrap());
-        response.headers_mut().insert(header::DATE, httpdate(at).parse().unwrap());
+        response
+            .headers_mut()
+            .insert(header::DATE, httpdate(at).parse().unwrap());
         response
     });
     task.await.expect("the proxy responds")
@@ -186,29 +242,72 @@ struct Call {
 
 impl Call {
     fn read(headers: &HeaderMap, body: &Bytes) -> Self {
-        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let text = |name: &str| {
+            headers
+                .get(name)
+                .and_then(|value| value.to_str().ok())
+                .unwrap_or_default()
+        };
         let (authorization, target) = (text("authorization"), text("x-amz-target"));
         if let Some(operation) = target.strip_prefix("AmazonEC2ContainerServiceV20141113.") {
-            assert!(authorization.starts_with("AWS4-HMAC-SHA256 Credential="), "{authorization}");
-            assert!(authorization.contains("SignedHeaders=content-type;host;x-amz-date;"), "{authorization}");
-            assert!(authorization.contains("x-amz-target"), "the target is signed: {authorization}");
+            assert!(
+                authorization.starts_with("AWS4-HMAC-SHA256 Credential="),
+                "{authorization}"
+            );
+            assert!(
+                authorization.contains("SignedHeaders=content-type;host;x-amz-date;"),
+                "{authorization}"
+            );
+            assert!(
+                authorization.contains("x-amz-target"),
+                "the target is signed: {authorization}"
+            );
             let body: serde_json::Value = serde_json::from_slice(body).unwrap();
             let name = body["service"].as_str().unwrap_or_default().to_owned();
-            return Self { service: "ecs", operation: operation.to_owned(), name, form: HashMap::new() };
+            return Self {
+                service: "ecs",
+                operation: operation.to_owned(),
+                name,
+                form: HashMap::new(),
+            };
         }
-        let url = reqwest::Url::parse(&format!("http://form/?{}", std::str::from_utf8(body).unwrap())).unwrap();
+        let url = reqwest::Url::parse(&format!(
+            "http://form/?{}",
+            std::str::from_utf8(body).unwrap()
+        ))
+        .unwrap();
         let form: HashMap<String, String> = url.query_pairs().into_owned().collect();
-        let service = if form["Action"] == "AssumeRoleWithWebIdentity" { "sts" } else { "autoscaling" };
-        assert!(service == "sts" || authorization.starts_with("AWS4-HMAC-SHA256 Credential="), "{authorization}");
-        let name = form.get("AutoScalingGroupName").cloned().unwrap_or_default();
-        Self { service, operation: form["Action"].clone(), name, form }
+        let service = if form["Action"] == "AssumeRoleWithWebIdentity" {
+            "sts"
+        } else {
+            "autoscaling"
+        };
+        assert!(
+            service == "sts" || authorization.starts_with("AWS4-HMAC-SHA256 Credential="),
+            "{authorization}"
+        );
+        let name = form
+            .get("AutoScalingGroupName")
+            .cloned()
+            .unwrap_or_default();
+        Self {
+            service,
+            operation: form["Action"].clone(),
+            name,
+            form,
+        }
     }
 
     fn error(&self, status: u16, code: &str) -> Response {
         let status = StatusCode::from_u16(status).unwrap();
         let body = match self.service {
-            "ecs" => serde_json::json!({"__type": code, "message": "as the test wants it"}).to_string(),
-            _ => format!("<ErrorResponse><Error><Code>{code}</Code><Message>as the test wants it</Message></Error></ErrorResponse>"),
+            "ecs" => {
+                serde_json::json!({"__type": code, "message": "as the test wants it"}).to_string()
+            }
+            _ => format!(
+                "<ErrorResponse><Error><Code>{code}</Code><Message>as the test wants \
+                 it</Message></Error></ErrorResponse>"
+            ),
         };
         (status, body).into_response()
     }
@@ -225,6 +324,16 @@ fn httpdate_iso(seconds: i64) -> String {
 /// Parses a time like `20150830T123600Z`.
 fn seconds_of(text: &str) -> Option<i64> {
     let part = |range: std::ops::Range<usize>| text.get(range);
-    let iso = format!("{}-{}-{}T{}:{}:{}Z", part(0..4)?, part(4..6)?, part(6..8)?, part(9..11)?, part(11..13)?, part(13..15)?);
-    iso.parse::<jiff::Timestamp>().ok().map(jiff::Timestamp::as_second)
+    let iso = format!(
+        "{}-{}-{}T{}:{}:{}Z",
+        part(0..4)?,
+        part(4..6)?,
+        part(6..8)?,
+        part(9..11)?,
+        part(11..13)?,
+        part(13..15)?
+    );
+    iso.parse::<jiff::Timestamp>()
+        .ok()
+        .map(jiff::Timestamp::as_second)
 }

@@ -20,20 +20,51 @@ async fn fence_blocks_stale_actuator() {
             cloud.proxy.gate.arm(at, Fault::Hold);
             let claim = claimed("act-1", &act, 7);
             let waking = tokio::spawn(async move { old.execute(&claim, &before, NOW).await });
-            assert!(cloud.proxy.gate.run_until_fault(std::future::pending::<()>()).await.is_none());
+            assert!(
+                cloud
+                    .proxy
+                    .gate
+                    .run_until_fault(std::future::pending::<()>())
+                    .await
+                    .is_none()
+            );
             // The fence must not be confirmed while AWS would still accept the
             // old actuator's write.
-            let early = fixture.non_waiting().fence(&fixture.act(), FencingToken(8)).await;
-            assert!(matches!(early, Err(PortError::Unavailable { .. })), "{early:?}");
-            fixture.executor().fence(&fixture.act(), FencingToken(8)).await.unwrap();
-            let second = fixture.work(Remediation::Scale { replicas: 7, from: 3 });
+            let early = fixture
+                .non_waiting()
+                .fence(&fixture.act(), FencingToken(8))
+                .await;
+            assert!(
+                matches!(early, Err(PortError::Unavailable { .. })),
+                "{early:?}"
+            );
+            fixture
+                .executor()
+                .fence(&fixture.act(), FencingToken(8))
+                .await
+                .unwrap();
+            let second = fixture.work(Remediation::Scale {
+                replicas: 7,
+                from: 3,
+            });
             let before = fixture.executor().prepare(&second).await.unwrap();
-            fixture.executor().execute(&claimed("act-2", &second, 9), &before, NOW).await.unwrap();
+            fixture
+                .executor()
+                .execute(&claimed("act-2", &second, 9), &before, NOW)
+                .await
+                .unwrap();
             cloud.proxy.gate.release().await;
             let woken = waking.await.unwrap();
             assert!(woken.is_err(), "{kind:?} at {at}: {woken:?}");
-            assert_eq!((fixture.state().await, fixture.changes().await), (serde_json::json!(7), 1), "{kind:?} at {at}");
-            assert_eq!(fixture.tag("picket.dev/action-id").await.as_deref(), Some("act-2"));
+            assert_eq!(
+                (fixture.state().await, fixture.changes().await),
+                (serde_json::json!(7), 1),
+                "{kind:?} at {at}"
+            );
+            assert_eq!(
+                fixture.tag("picket.dev/action-id").await.as_deref(),
+                Some("act-2")
+            );
             assert_eq!(fixture.tag("picket.dev/fence").await.as_deref(), Some("8"));
         }
     }
@@ -47,8 +78,19 @@ async fn delayed_fence_cannot_lower_confirmed_fence() {
     cloud.proxy.gate.arm(1, Fault::Hold);
     let act = fixture.act();
     let late = tokio::spawn(async move { old.fence(&act, FencingToken(8)).await });
-    assert!(cloud.proxy.gate.run_until_fault(std::future::pending::<()>()).await.is_none());
-    fixture.executor().fence(&fixture.act(), FencingToken(9)).await.unwrap();
+    assert!(
+        cloud
+            .proxy
+            .gate
+            .run_until_fault(std::future::pending::<()>())
+            .await
+            .is_none()
+    );
+    fixture
+        .executor()
+        .fence(&fixture.act(), FencingToken(9))
+        .await
+        .unwrap();
     cloud.proxy.gate.release().await;
     let _ = late.await.unwrap();
     assert_eq!(fixture.tag("picket.dev/fence").await.as_deref(), Some("9"));
@@ -60,21 +102,41 @@ async fn undo_requires_unchanged_resource() {
     for kind in [Kind::EcsScale, Kind::AsgScale] {
         let fixture = cloud.fixture(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-        let receipt = fixture.executor().execute(&claimed("act-1", &fixture.act(), 7), &before, NOW).await.unwrap();
-        let undo = Work::Undo { action: fixture.act().action().clone(), receipt };
+        let receipt = fixture
+            .executor()
+            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .await
+            .unwrap();
+        let undo = Work::Undo {
+            action: fixture.act().action().clone(),
+            receipt,
+        };
         // Another person changes the size between the read and the claim.
         let before = fixture.executor().prepare(&undo).await.unwrap();
         fixture.resize(6).await;
-        let late = fixture.executor().execute(&claimed("act-2", &undo, 8), &before, NOW).await;
+        let late = fixture
+            .executor()
+            .execute(&claimed("act-2", &undo, 8), &before, NOW)
+            .await;
         assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
         assert_eq!(fixture.state().await, 6);
         // Even with the same size again, the undo is refused, because another action
         // has replaced the stamp.
-        let third = fixture.work(Remediation::Scale { replicas: 5, from: 6 });
+        let third = fixture.work(Remediation::Scale {
+            replicas: 5,
+            from: 6,
+        });
         let before = fixture.executor().prepare(&third).await.unwrap();
-        fixture.executor().execute(&claimed("act-3", &third, 9), &before, NOW).await.unwrap();
+        fixture
+            .executor()
+            .execute(&claimed("act-3", &third, 9), &before, NOW)
+            .await
+            .unwrap();
         let answer = fixture.executor().prepare(&undo).await;
-        assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("action_id")), "{answer:?}");
+        assert!(
+            matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("action_id")),
+            "{answer:?}"
+        );
     }
 }
 
@@ -82,25 +144,60 @@ async fn undo_requires_unchanged_resource() {
 async fn same_process_proves_refused_write_immediately() {
     let cloud = Cloud::start().await;
     for kind in KINDS {
-        let reads = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) { 1 } else { 2 };
+        let reads = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) {
+            1
+        } else {
+            2
+        };
         // AWS refuses either the stamp or the change.
         for at in [reads, 2 * reads + 1] {
             let fixture = cloud.fixture(kind).await;
             let executor = fixture.non_waiting();
             let before = executor.prepare(&fixture.act()).await.unwrap();
-            cloud.proxy.gate.arm(at, Fault::Answer(400, "AccessDeniedException"));
-            let done = executor.execute(&claimed("act-1", &fixture.act(), 7), &before, NOW).await;
-            assert!(matches!(&done, Err(PortError::Refused { why, .. }) if why.contains("AccessDenied")), "{done:?}");
+            cloud
+                .proxy
+                .gate
+                .arm(at, Fault::Answer(400, "AccessDeniedException"));
+            let done = executor
+                .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+                .await;
+            assert!(
+                matches!(&done, Err(PortError::Refused { why, .. }) if why.contains("AccessDenied")),
+                "{done:?}"
+            );
             let prove = |executor: picket_clouds::CloudExecutor| {
                 let (fixture, before) = (&fixture, &before);
-                async move { executor.prove(&"act-1".into(), FencingToken(7), &fixture.act(), before, NOW).await }
+                async move {
+                    executor
+                        .prove(
+                            &"act-1".into(),
+                            FencingToken(7),
+                            &fixture.act(),
+                            before,
+                            NOW,
+                        )
+                        .await
+                }
             };
-            assert!(prove(fixture.non_waiting()).await.is_err(), "another process cannot know the outcome");
-            assert_eq!(prove(executor.clone()).await, Ok(Proof::Absence), "{kind:?} at {at}");
+            assert!(
+                prove(fixture.non_waiting()).await.is_err(),
+                "another process cannot know the outcome"
+            );
+            assert_eq!(
+                prove(executor.clone()).await,
+                Ok(Proof::Absence),
+                "{kind:?} at {at}"
+            );
             assert_eq!(fixture.changes().await, 0);
-            let again = executor.execute(&claimed("act-1", &fixture.act(), 7), &before, NOW).await;
+            let again = executor
+                .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+                .await;
             assert!(matches!(again, Err(PortError::Refused { .. })), "{again:?}");
-            assert_eq!(fixture.changes().await, 0, "what was proven absent is not tried again");
+            assert_eq!(
+                fixture.changes().await,
+                0,
+                "what was proven absent is not tried again"
+            );
         }
     }
 }
@@ -110,9 +207,29 @@ async fn intervening_action_makes_proof_inconclusive() {
     let cloud = Cloud::start().await;
     let fixture = cloud.fixture(Kind::EcsScale).await;
     let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-    let second = fixture.work(Remediation::Scale { replicas: 7, from: 3 });
+    let second = fixture.work(Remediation::Scale {
+        replicas: 7,
+        from: 3,
+    });
     let other = fixture.executor().prepare(&second).await.unwrap();
-    fixture.executor().execute(&claimed("act-2", &second, 9), &other, NOW).await.unwrap();
-    let proof = fixture.executor().prove(&"act-1".into(), FencingToken(7), &fixture.act(), &before, NOW).await.unwrap();
-    assert!(matches!(&proof, Proof::Neither(why) if why.contains("another act")), "{proof:?}");
+    fixture
+        .executor()
+        .execute(&claimed("act-2", &second, 9), &other, NOW)
+        .await
+        .unwrap();
+    let proof = fixture
+        .executor()
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &fixture.act(),
+            &before,
+            NOW,
+        )
+        .await
+        .unwrap();
+    assert!(
+        matches!(&proof, Proof::Neither(why) if why.contains("another act")),
+        "{proof:?}"
+    );
 }

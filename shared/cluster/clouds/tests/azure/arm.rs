@@ -37,9 +37,17 @@ impl Arm {
     pub async fn start() -> Arc<Self> {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let inner = Inner { length: 1, may_write: true, ..Inner::default() };
+        let inner = Inner {
+            length: 1,
+            may_write: true,
+            ..Inner::default()
+        };
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let arm = Arc::new(Self { url, gate: Gate::default(), state: Mutex::new(inner) });
+        let arm = Arc::new(Self {
+            url,
+            gate: Gate::default(),
+            state: Mutex::new(inner),
+        });
         let app = axum::Router::new().fallback(handle).with_state(arm.clone());
         tokio::spawn(axum::serve(listener, app).into_future());
         arm
@@ -69,7 +77,13 @@ impl Arm {
 
     /// Returns how often a request changed the size.
     pub fn changes(&self, path: &str) -> u64 {
-        self.state.lock().unwrap().changes.get(path).copied().unwrap_or(0)
+        self.state
+            .lock()
+            .unwrap()
+            .changes
+            .get(path)
+            .copied()
+            .unwrap_or(0)
     }
 
     pub fn logins(&self) -> u64 {
@@ -95,8 +109,18 @@ impl Arm {
         if let Some(tenant) = path.strip_suffix("/oauth2/v2.0/token") {
             return inner.login(tenant, body);
         }
-        let known = |token: &str| token.strip_prefix("Bearer token-")?.parse().ok().filter(|n| (1..=inner.logins).contains(n));
-        if headers.get("authorization").and_then(|token| known(token.to_str().ok()?)).is_none() {
+        let known = |token: &str| {
+            token
+                .strip_prefix("Bearer token-")?
+                .parse()
+                .ok()
+                .filter(|n| (1..=inner.logins).contains(n))
+        };
+        if headers
+            .get("authorization")
+            .and_then(|token| known(token.to_str().ok()?))
+            .is_none()
+        {
             return failed(401, "InvalidAuthenticationToken");
         }
         if inner.throttled {
@@ -107,11 +131,20 @@ impl Arm {
         }
         if let Some(of) = path.strip_suffix("/providers/Microsoft.Authorization/permissions") {
             assert!(inner.resources.contains_key(of));
-            let actions = if inner.may_write { json!(["*"]) } else { json!(["*/read"]) };
-            return Json(json!({"value": [{"actions": actions, "notActions": []}]})).into_response();
+            let actions = if inner.may_write {
+                json!(["*"])
+            } else {
+                json!(["*/read"])
+            };
+            return Json(json!({"value": [{"actions": actions, "notActions": []}]}))
+                .into_response();
         }
         let asked = uri.query().unwrap_or_default();
-        let expected = if path.contains("agentPools") { "api-version=2025-05-01" } else { "api-version=2024-07-01" };
+        let expected = if path.contains("agentPools") {
+            "api-version=2025-05-01"
+        } else {
+            "api-version=2024-07-01"
+        };
         assert_eq!(asked, expected);
         if !inner.resources.contains_key(path) {
             return failed(404, "ResourceNotFound");
@@ -123,7 +156,12 @@ impl Arm {
                 Json(inner.resources[path].clone()).into_response()
             }
             Method::PUT | Method::PATCH => {
-                let condition = headers.get("if-match").expect("every write is conditional").to_str().unwrap().to_owned();
+                let condition = headers
+                    .get("if-match")
+                    .expect("every write is conditional")
+                    .to_str()
+                    .unwrap()
+                    .to_owned();
                 let body = serde_json::from_slice(body).unwrap();
                 inner.write(&self.url, path, method, &condition, &body)
             }
@@ -134,15 +172,30 @@ impl Arm {
 
 impl Inner {
     fn login(&mut self, tenant: &str, body: &Bytes) -> Response {
-        let url = reqwest::Url::parse(&format!("http://form/?{}", std::str::from_utf8(body).unwrap())).unwrap();
+        let url = reqwest::Url::parse(&format!(
+            "http://form/?{}",
+            std::str::from_utf8(body).unwrap()
+        ))
+        .unwrap();
         let form: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
-        assert_eq!((tenant, form["client_id"].as_str(), form["grant_type"].as_str()), ("/tenant", "client", "client_credentials"));
+        assert_eq!(
+            (
+                tenant,
+                form["client_id"].as_str(),
+                form["grant_type"].as_str()
+            ),
+            ("/tenant", "client", "client_credentials")
+        );
         assert!(form["scope"].ends_with("/.default"));
         let proven = match form.get("client_assertion") {
             Some(assertion) => {
-                form["client_assertion_type"] == "urn:ietf:params:oauth:client-assertion-type:jwt-bearer" && assertion == "hush"
+                form["client_assertion_type"]
+                    == "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
+                    && assertion == "hush"
             }
-            None => form.get("client_secret").is_some_and(|secret| secret == "hush"),
+            None => form
+                .get("client_secret")
+                .is_some_and(|secret| secret == "hush"),
         };
         if !proven {
             return failed(401, "invalid_client");
@@ -157,26 +210,48 @@ impl Inner {
         let body = match (self.pending.get(path).is_some_and(|left| *left > 0), failed) {
             (true, _) => json!({"status": "InProgress"}),
             (false, false) => json!({"status": "Succeeded"}),
-            (false, true) => json!({"status": "Failed", "error": {"code": "QuotaExceeded", "message": "as the test wants it"}}),
+            (false, true) => {
+                json!({"status": "Failed", "error": {"code": "QuotaExceeded", "message": "as the test wants it"}})
+            }
         };
         ([("retry-after", "0")], Json(body)).into_response()
     }
 
-    fn write(&mut self, url: &str, path: &str, method: &Method, condition: &str, body: &Value) -> Response {
+    fn write(
+        &mut self,
+        url: &str,
+        path: &str,
+        method: &Method,
+        condition: &str,
+        body: &Value,
+    ) -> Response {
         if self.pending.get(path).is_some_and(|left| *left > 0) {
             return failed(409, "OperationNotAllowed");
         }
         let pool = path.contains("agentPools");
         let standing = self.resources[path].clone();
         if version(&standing) != condition {
-            return failed(412, if pool { "EtagMismatch" } else { "ConditionNotMet" });
+            return failed(
+                412,
+                if pool {
+                    "EtagMismatch"
+                } else {
+                    "ConditionNotMet"
+                },
+            );
         }
         let mut made = standing.clone();
         match (pool, method) {
             (true, &Method::PUT) => {
                 let given = body["properties"].as_object().unwrap();
-                assert!(!given.contains_key("provisioningState") && !given.contains_key("eTag"), "read-only: {body}");
-                assert_eq!(given["vmSize"], standing["properties"]["vmSize"], "a put names what stays");
+                assert!(
+                    !given.contains_key("provisioningState") && !given.contains_key("eTag"),
+                    "read-only: {body}"
+                );
+                assert_eq!(
+                    given["vmSize"], standing["properties"]["vmSize"],
+                    "a put names what stays"
+                );
                 let properties = made["properties"].as_object_mut().unwrap();
                 properties.extend(given.clone());
             }
@@ -194,17 +269,30 @@ impl Inner {
         self.resources.insert(path.to_owned(), made);
         self.bump(path);
         self.pending.insert(path.to_owned(), self.length);
-        let headers = [("azure-asyncoperation", format!("{url}/operations{path}")), ("retry-after", "0".to_owned())];
-        let status = if pool { StatusCode::OK } else { StatusCode::ACCEPTED };
+        let headers = [
+            ("azure-asyncoperation", format!("{url}/operations{path}")),
+            ("retry-after", "0".to_owned()),
+        ];
+        let status = if pool {
+            StatusCode::OK
+        } else {
+            StatusCode::ACCEPTED
+        };
         (status, headers, Json(self.resources[path].clone())).into_response()
     }
 
     /// Advances an operation by one step.
     fn tick(&mut self, path: &str) {
-        let Some(left) = self.pending.get_mut(path).filter(|left| **left > 0) else { return };
+        let Some(left) = self.pending.get_mut(path).filter(|left| **left > 0) else {
+            return;
+        };
         *left -= 1;
         if *left == 0 {
-            let end = if self.ends_badly { "Failed" } else { "Succeeded" };
+            let end = if self.ends_badly {
+                "Failed"
+            } else {
+                "Succeeded"
+            };
             if let Some(resource) = self.resources.get_mut(path) {
                 resource["properties"]["provisioningState"] = json!(end);
             }
@@ -224,15 +312,23 @@ impl Inner {
 }
 
 fn state(resource: &Value) -> &str {
-    resource["properties"]["provisioningState"].as_str().unwrap_or_default()
+    resource["properties"]["provisioningState"]
+        .as_str()
+        .unwrap_or_default()
 }
 
 fn version(resource: &Value) -> &str {
-    resource["properties"]["eTag"].as_str().or_else(|| resource["etag"].as_str()).unwrap()
+    resource["properties"]["eTag"]
+        .as_str()
+        .or_else(|| resource["etag"].as_str())
+        .unwrap()
 }
 
 pub fn size(resource: &Value) -> u64 {
-    resource["properties"]["count"].as_u64().or_else(|| resource["sku"]["capacity"].as_u64()).unwrap()
+    resource["properties"]["count"]
+        .as_u64()
+        .or_else(|| resource["sku"]["capacity"].as_u64())
+        .unwrap()
 }
 
 fn failed(status: u16, code: &str) -> Response {
@@ -240,15 +336,27 @@ fn failed(status: u16, code: &str) -> Response {
     (StatusCode::from_u16(status).unwrap(), Json(body)).into_response()
 }
 
-async fn handle(State(arm): State<Arc<Arm>>, method: Method, uri: Uri, headers: HeaderMap, body: Bytes) -> Response {
+async fn handle(
+    State(arm): State<Arc<Arm>>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
     // Handle the request in a task of its own, so that it continues if its sender disconnects.
     let task = tokio::spawn(async move {
         // Do not count logins, because a new executor needs one and an older one does not.
-        let handling = if uri.path().ends_with("/token") { Handling::Forward } else { arm.gate.pass().await };
+        let handling = if uri.path().ends_with("/token") {
+            Handling::Forward
+        } else {
+            arm.gate.pass().await
+        };
         let response = match handling {
             Handling::Lost => std::future::pending().await,
             Handling::Reject(status, code) => failed(status, code),
-            Handling::Forward | Handling::Unanswered | Handling::Late => arm.serve(&method, &uri, &headers, &body),
+            Handling::Forward | Handling::Unanswered | Handling::Late => {
+                arm.serve(&method, &uri, &headers, &body)
+            }
         };
         match handling {
             Handling::Unanswered => {

@@ -2,7 +2,9 @@
 
 use crate::arm::{Arm, size};
 use crate::gate::TestClock;
-use picket_clouds::{AzureCredentialsFrom, AzureEndpoints, AzureSettings, CloudExecutor, CloudSettings, CloudTarget};
+use picket_clouds::{
+    AzureCredentialsFrom, AzureEndpoints, AzureSettings, CloudExecutor, CloudSettings, CloudTarget,
+};
 use picket_core::action::{Action, Remediation};
 use picket_core::ids::ServiceId;
 use picket_core::proposal::Work;
@@ -33,16 +35,23 @@ impl Fixture {
     pub async fn new(kind: Kind) -> Self {
         let secrets = tempfile::tempdir().unwrap();
         std::fs::write(secrets.path().join("token"), "hush\n").unwrap();
-        let fixture =
-            Self { arm: Arm::start().await, kind, clock: TestClock::at(1_800_000_000), secrets, external_changes: AtomicU64::new(0) };
+        let fixture = Self {
+            arm: Arm::start().await,
+            kind,
+            clock: TestClock::at(1_800_000_000),
+            secrets,
+            external_changes: AtomicU64::new(0),
+        };
         let body = match kind {
             Kind::AksPool => {
                 json!({"id": fixture.path(), "name": "apps", "properties": {"count": 3, "vmSize": "Standard_D4s_v5", "mode": "User",
                 "type": "VirtualMachineScaleSets", "enableAutoScaling": false, "provisioningState": "Succeeded",
                 "powerState": {"code": "Running"}, "tags": {"owner": "shop"}}})
             }
-            Kind::Vmss => json!({"id": fixture.path(), "name": "batch", "location": "westeurope", "tags": {"owner": "shop"},
-                "sku": {"name": "Standard_D4s_v5", "tier": "Standard", "capacity": 3}, "properties": {"provisioningState": "Succeeded"}}),
+            Kind::Vmss => {
+                json!({"id": fixture.path(), "name": "batch", "location": "westeurope", "tags": {"owner": "shop"},
+                "sku": {"name": "Standard_D4s_v5", "tier": "Standard", "capacity": 3}, "properties": {"provisioningState": "Succeeded"}})
+            }
         };
         fixture.arm.put(&fixture.path(), body);
         fixture
@@ -51,7 +60,9 @@ impl Fixture {
     pub fn path(&self) -> String {
         let group = format!("/subscriptions/{SUBSCRIPTION}/resourceGroups/shop/providers");
         match self.kind {
-            Kind::AksPool => format!("{group}/Microsoft.ContainerService/managedClusters/east/agentPools/apps"),
+            Kind::AksPool => {
+                format!("{group}/Microsoft.ContainerService/managedClusters/east/agentPools/apps")
+            }
             Kind::Vmss => format!("{group}/Microsoft.Compute/virtualMachineScaleSets/batch"),
         }
     }
@@ -59,16 +70,36 @@ impl Fixture {
     pub fn settings(&self) -> CloudSettings {
         let (subscription, resource_group) = (SUBSCRIPTION.to_owned(), "shop".to_owned());
         let target = match self.kind {
-            Kind::AksPool => CloudTarget::AksPool { subscription, resource_group, cluster: "east".into(), pool: "apps".into() },
-            Kind::Vmss => CloudTarget::Vmss { subscription, resource_group, name: "batch".into() },
+            Kind::AksPool => CloudTarget::AksPool {
+                subscription,
+                resource_group,
+                cluster: "east".into(),
+                pool: "apps".into(),
+            },
+            Kind::Vmss => CloudTarget::Vmss {
+                subscription,
+                resource_group,
+                name: "batch".into(),
+            },
         };
         let token_file = self.secrets.path().join("token");
-        let credentials = AzureCredentialsFrom::WorkloadIdentity { tenant: "tenant".into(), client: "client".into(), token_file };
+        let credentials = AzureCredentialsFrom::WorkloadIdentity {
+            tenant: "tenant".into(),
+            client: "client".into(),
+            token_file,
+        };
         let url = self.arm.url.clone();
-        let endpoints = AzureEndpoints { management: url.clone(), login: url.clone(), instance_metadata: url };
+        let endpoints = AzureEndpoints {
+            management: url.clone(),
+            login: url.clone(),
+            instance_metadata: url,
+        };
         CloudSettings {
             targets: [("shop/cart".to_owned(), target)].into(),
-            azure: AzureSettings { credentials, endpoints },
+            azure: AzureSettings {
+                credentials,
+                endpoints,
+            },
             timeout_ms: 5000,
             write_timeout_ms: 20_000,
             ..CloudSettings::default()
@@ -80,18 +111,32 @@ impl Fixture {
     }
 
     pub fn work(&self, remediation: Remediation) -> Work {
-        Work::Do { action: Action { service: ServiceId::new("east", "shop", "cart"), remediation } }
+        Work::Do {
+            action: Action {
+                service: ServiceId::new("east", "shop", "cart"),
+                remediation,
+            },
+        }
     }
 
     pub fn tags(&self) -> Value {
         let resource = self.arm.read(&self.path());
-        resource["tags"].as_object().map_or_else(|| resource["properties"]["tags"].clone(), |tags| json!(tags))
+        resource["tags"].as_object().map_or_else(
+            || resource["properties"]["tags"].clone(),
+            |tags| json!(tags),
+        )
     }
 
     pub fn resize(&self, to: u32) {
         self.external_changes.fetch_add(1, Ordering::SeqCst);
-        let pointer = if self.kind == Kind::AksPool { "/properties/count" } else { "/sku/capacity" };
-        self.arm.change(&self.path(), |resource| *resource.pointer_mut(pointer).unwrap() = json!(to));
+        let pointer = if self.kind == Kind::AksPool {
+            "/properties/count"
+        } else {
+            "/sku/capacity"
+        };
+        self.arm.change(&self.path(), |resource| {
+            *resource.pointer_mut(pointer).unwrap() = json!(to)
+        });
     }
 }
 
@@ -103,7 +148,10 @@ impl Sink for Fixture {
     }
 
     fn act(&self) -> Work {
-        self.work(Remediation::Scale { replicas: 5, from: 3 })
+        self.work(Remediation::Scale {
+            replicas: 5,
+            from: 3,
+        })
     }
 
     async fn state(&self) -> Value {

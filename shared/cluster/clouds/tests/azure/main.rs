@@ -19,8 +19,20 @@ use serde_json::json;
 
 const CALLS_MAX: usize = 6;
 
-async fn prove(executor: &CloudExecutor, fixture: &Fixture, before: &TargetSnapshot) -> PortResult<Proof> {
-    executor.prove(&"act-1".into(), FencingToken(7), &fixture.act(), before, NOW).await
+async fn prove(
+    executor: &CloudExecutor,
+    fixture: &Fixture,
+    before: &TargetSnapshot,
+) -> PortResult<Proof> {
+    executor
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &fixture.act(),
+            before,
+            NOW,
+        )
+        .await
 }
 
 #[tokio::test]
@@ -40,8 +52,15 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
                 fixture.arm.gate.arm(at, fault);
                 let (executor, work) = (fixture.executor(), fixture.act());
-                let ended =
-                    fixture.arm.gate.run_until_fault(async { executor.execute(&claimed("act-1", &work, 7), &before, NOW).await }).await;
+                let ended = fixture
+                    .arm
+                    .gate
+                    .run_until_fault(async {
+                        executor
+                            .execute(&claimed("act-1", &work, 7), &before, NOW)
+                            .await
+                    })
+                    .await;
                 fixture.arm.gate.disarm();
                 if let Some(done) = ended {
                     done.unwrap();
@@ -51,13 +70,24 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 let effects = fixture.changes().await;
                 for _ in 0..2 {
                     let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
-                    let expected = if effects == 1 { matches!(proof, Proof::Effect(_)) } else { proof == Proof::Absence };
-                    assert!(expected, "{kind:?} {fault:?} at {at}: {effects} effects, {proof:?}");
+                    let expected = if effects == 1 {
+                        matches!(proof, Proof::Effect(_))
+                    } else {
+                        proof == Proof::Absence
+                    };
+                    assert!(
+                        expected,
+                        "{kind:?} {fault:?} at {at}: {effects} effects, {proof:?}"
+                    );
                 }
                 if fault == Fault::Hold {
                     fixture.arm.gate.release().await;
                 }
-                assert_eq!(fixture.changes().await, effects, "{kind:?} {fault:?} at {at}: the proof must remain true");
+                assert_eq!(
+                    fixture.changes().await,
+                    effects,
+                    "{kind:?} {fault:?} at {at}: the proof must remain true"
+                );
             }
             assert_eq!(crashes, 2, "the write and one poll of its operation");
         }
@@ -73,15 +103,39 @@ async fn stale_actuator_gets_conflict() {
         fixture.arm.gate.arm(0, Fault::Hold);
         let claim = claimed("act-1", &act, 7);
         let waking = tokio::spawn(async move { old.execute(&claim, &before, NOW).await });
-        assert!(fixture.arm.gate.run_until_fault(std::future::pending::<()>()).await.is_none());
-        fixture.executor().fence(&fixture.act(), FencingToken(8)).await.unwrap();
-        let second = fixture.work(Remediation::Scale { replicas: 7, from: 3 });
+        assert!(
+            fixture
+                .arm
+                .gate
+                .run_until_fault(std::future::pending::<()>())
+                .await
+                .is_none()
+        );
+        fixture
+            .executor()
+            .fence(&fixture.act(), FencingToken(8))
+            .await
+            .unwrap();
+        let second = fixture.work(Remediation::Scale {
+            replicas: 7,
+            from: 3,
+        });
         let before = fixture.executor().prepare(&second).await.unwrap();
-        fixture.executor().execute(&claimed("act-2", &second, 9), &before, NOW).await.unwrap();
+        fixture
+            .executor()
+            .execute(&claimed("act-2", &second, 9), &before, NOW)
+            .await
+            .unwrap();
         fixture.arm.gate.release().await;
         let woken = waking.await.unwrap();
-        assert!(matches!(woken, Err(PortError::Conflict { .. })), "{woken:?}");
-        assert_eq!((fixture.state().await, fixture.changes().await), (json!(7), 1));
+        assert!(
+            matches!(woken, Err(PortError::Conflict { .. })),
+            "{woken:?}"
+        );
+        assert_eq!(
+            (fixture.state().await, fixture.changes().await),
+            (json!(7), 1)
+        );
         assert_eq!(fixture.tags()["picket.dev.action-id"], "act-2");
         assert_eq!(fixture.tags()["owner"], "shop", "other tags stay");
     }
@@ -92,8 +146,15 @@ async fn earlier_fence_proves_absence() {
     for kind in KINDS {
         let fixture = Fixture::new(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-        fixture.executor().fence(&fixture.act(), FencingToken(9)).await.unwrap();
-        assert_eq!(prove(&fixture.executor(), &fixture, &before).await.unwrap(), Proof::Absence);
+        fixture
+            .executor()
+            .fence(&fixture.act(), FencingToken(9))
+            .await
+            .unwrap();
+        assert_eq!(
+            prove(&fixture.executor(), &fixture, &before).await.unwrap(),
+            Proof::Absence
+        );
         // After a change by another person, it is unknown whether this action's
         // write landed before it.
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
@@ -101,8 +162,15 @@ async fn earlier_fence_proves_absence() {
         let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
         assert!(matches!(proof, Proof::Neither(_)), "{proof:?}");
         fixture.arm.remove(&fixture.path());
-        assert!(matches!(prove(&fixture.executor(), &fixture, &before).await, Ok(Proof::Neither(_))));
-        fixture.executor().fence_all(FencingToken(20)).await.expect("a missing resource needs no fence");
+        assert!(matches!(
+            prove(&fixture.executor(), &fixture, &before).await,
+            Ok(Proof::Neither(_))
+        ));
+        fixture
+            .executor()
+            .fence_all(FencingToken(20))
+            .await
+            .expect("a missing resource needs no fence");
     }
 }
 
@@ -115,13 +183,30 @@ async fn running_operation_blocks_further_writes() {
         (settings.timeout_ms, settings.write_timeout_ms) = (1000, 1500);
         let hasty = fixture.executor_with(&settings);
         let before = hasty.prepare(&fixture.act()).await.unwrap();
-        let receipt = hasty.execute(&claimed("act-1", &fixture.act(), 7), &before, NOW).await.expect("accepted, and not over yet");
-        let answer = hasty.prepare(&fixture.work(Remediation::Scale { replicas: 9, from: 5 })).await;
-        assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("in progress")), "{answer:?}");
+        let receipt = hasty
+            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .await
+            .expect("accepted, and not over yet");
+        let answer = hasty
+            .prepare(&fixture.work(Remediation::Scale {
+                replicas: 9,
+                from: 5,
+            }))
+            .await;
+        assert!(
+            matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("in progress")),
+            "{answer:?}"
+        );
         let fence = hasty.fence(&fixture.act(), FencingToken(9)).await;
-        assert!(matches!(fence, Err(PortError::Unavailable { .. })), "{fence:?}: later");
+        assert!(
+            matches!(fence, Err(PortError::Unavailable { .. })),
+            "{fence:?}: later"
+        );
         match prove(&hasty, &fixture, &before).await.unwrap() {
-            Proof::Effect(proven) => assert_eq!((proven.before, proven.after), (receipt.before, receipt.after)),
+            Proof::Effect(proven) => assert_eq!(
+                (proven.before, proven.after),
+                (receipt.before, receipt.after)
+            ),
             other => panic!("{other:?}"),
         }
     }
@@ -133,10 +218,19 @@ async fn failed_operation_makes_proof_inconclusive() {
         let fixture = Fixture::new(kind).await;
         fixture.arm.operations_take(2, true);
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-        let done = fixture.executor().execute(&claimed("act-1", &fixture.act(), 7), &before, NOW).await;
-        assert!(matches!(&done, Err(PortError::Refused { why, .. }) if why.contains("QuotaExceeded")), "{done:?}");
+        let done = fixture
+            .executor()
+            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .await;
+        assert!(
+            matches!(&done, Err(PortError::Refused { why, .. }) if why.contains("QuotaExceeded")),
+            "{done:?}"
+        );
         let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
-        assert!(matches!(&proof, Proof::Neither(why) if why.contains("failed")), "{proof:?}");
+        assert!(
+            matches!(&proof, Proof::Neither(why) if why.contains("failed")),
+            "{proof:?}"
+        );
     }
 }
 
@@ -146,24 +240,57 @@ async fn prepare_rejects_impossible_actions() {
         let fixture = Fixture::new(kind).await;
         let refused = async |remediation: Remediation, word: &str| {
             let answer = fixture.executor().prepare(&fixture.work(remediation)).await;
-            assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains(word)), "{answer:?}");
+            assert!(
+                matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains(word)),
+                "{answer:?}"
+            );
         };
-        refused(Remediation::Scale { replicas: 3, from: 2 }, "already").await;
+        refused(
+            Remediation::Scale {
+                replicas: 3,
+                from: 2,
+            },
+            "already",
+        )
+        .await;
         refused(Remediation::RolloutRestart, "supported action: scale").await;
         refused(Remediation::Quarantine, "supported action: scale").await;
         fixture.arm.may_write(false);
-        refused(Remediation::Scale { replicas: 5, from: 3 }, "/write").await;
+        refused(
+            Remediation::Scale {
+                replicas: 5,
+                from: 3,
+            },
+            "/write",
+        )
+        .await;
         fixture.arm.may_write(true);
         fixture.arm.change(&fixture.path(), |resource| {
             let tags = json!({"picket.dev.managed": "false"});
-            if kind == Kind::AksPool { resource["properties"]["tags"] = tags } else { resource["tags"] = tags }
+            if kind == Kind::AksPool {
+                resource["properties"]["tags"] = tags
+            } else {
+                resource["tags"] = tags
+            }
         });
-        refused(Remediation::Scale { replicas: 5, from: 3 }, "managed").await;
+        refused(
+            Remediation::Scale {
+                replicas: 5,
+                from: 3,
+            },
+            "managed",
+        )
+        .await;
     }
     let fixture = Fixture::new(Kind::AksPool).await;
-    fixture.arm.change(&fixture.path(), |pool| pool["properties"]["enableAutoScaling"] = json!(true));
+    fixture.arm.change(&fixture.path(), |pool| {
+        pool["properties"]["enableAutoScaling"] = json!(true)
+    });
     let answer = fixture.executor().prepare(&fixture.act()).await;
-    assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("autoscaler")), "{answer:?}");
+    assert!(
+        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("autoscaler")),
+        "{answer:?}"
+    );
 }
 
 #[tokio::test]
@@ -171,11 +298,21 @@ async fn undo_requires_unchanged_resource() {
     for kind in KINDS {
         let fixture = Fixture::new(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-        let receipt = fixture.executor().execute(&claimed("act-1", &fixture.act(), 7), &before, NOW).await.unwrap();
-        let undo = Work::Undo { action: fixture.act().action().clone(), receipt };
+        let receipt = fixture
+            .executor()
+            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .await
+            .unwrap();
+        let undo = Work::Undo {
+            action: fixture.act().action().clone(),
+            receipt,
+        };
         let before = fixture.executor().prepare(&undo).await.unwrap();
         fixture.resize(6);
-        let late = fixture.executor().execute(&claimed("act-2", &undo, 8), &before, NOW).await;
+        let late = fixture
+            .executor()
+            .execute(&claimed("act-2", &undo, 8), &before, NOW)
+            .await;
         assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
         assert_eq!(fixture.state().await, 6);
     }
@@ -186,14 +323,28 @@ async fn proven_receipt_omits_foreign_version() {
     for kind in KINDS {
         let fixture = Fixture::new(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-        let receipt = fixture.executor().execute(&claimed("act-1", &fixture.act(), 7), &before, NOW).await.unwrap();
+        let receipt = fixture
+            .executor()
+            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .await
+            .unwrap();
         let proven = async || match prove(&fixture.executor(), &fixture, &before).await.unwrap() {
             Proof::Effect(proven) => proven,
             other => panic!("{other:?}"),
         };
-        assert_eq!(proven().await, receipt, "{kind:?}: as good as the lost answer");
-        let owner = if kind == Kind::AksPool { "/properties/tags/owner" } else { "/tags/owner" };
-        fixture.arm.change(&fixture.path(), |resource| *resource.pointer_mut(owner).unwrap() = json!("platform"));
+        assert_eq!(
+            proven().await,
+            receipt,
+            "{kind:?}: as good as the lost answer"
+        );
+        let owner = if kind == Kind::AksPool {
+            "/properties/tags/owner"
+        } else {
+            "/tags/owner"
+        };
+        fixture.arm.change(&fixture.path(), |resource| {
+            *resource.pointer_mut(owner).unwrap() = json!("platform")
+        });
         let later = proven().await;
         assert_eq!(
             (&later.after, later.resource_version_after.as_str()),
@@ -201,7 +352,11 @@ async fn proven_receipt_omits_foreign_version() {
             "{kind:?}: another writer created the current version"
         );
         fixture.resize(6);
-        assert_eq!(proven().await.after, receipt.after, "{kind:?}: another writer set the current size");
+        assert_eq!(
+            proven().await.after,
+            receipt.after,
+            "{kind:?}: another writer set the current size"
+        );
     }
 }
 
@@ -209,15 +364,30 @@ async fn proven_receipt_omits_foreign_version() {
 async fn maps_azure_errors() {
     let fixture = Fixture::new(Kind::Vmss).await;
     fixture.arm.throttle(true);
-    assert!(matches!(fixture.executor().prepare(&fixture.act()).await, Err(PortError::Full { retry_after_ms: 7000, .. })));
+    assert!(matches!(
+        fixture.executor().prepare(&fixture.act()).await,
+        Err(PortError::Full {
+            retry_after_ms: 7000,
+            ..
+        })
+    ));
     fixture.arm.throttle(false);
     let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-    for (status, code, expected) in
-        [(500, "InternalServerError", "deadline"), (409, "ScopeLocked", "refused"), (403, "AuthorizationFailed", "refused")]
-    {
+    for (status, code, expected) in [
+        (500, "InternalServerError", "deadline"),
+        (409, "ScopeLocked", "refused"),
+        (403, "AuthorizationFailed", "refused"),
+    ] {
         fixture.arm.gate.arm(0, Fault::Answer(status, code));
-        let error = fixture.executor().execute(&claimed("act-1", &fixture.act(), 7), &before, NOW).await.unwrap_err();
-        assert!(error.to_string().contains(expected), "{status} {code}: {error:?}");
+        let error = fixture
+            .executor()
+            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .await
+            .unwrap_err();
+        assert!(
+            error.to_string().contains(expected),
+            "{status} {code}: {error:?}"
+        );
     }
     assert_eq!(fixture.changes().await, 0);
 }
@@ -237,7 +407,10 @@ async fn tokens_are_kept_renewed_and_not_printed() {
     std::fs::write(fixture.secrets.path().join("token"), "wrong").unwrap();
     fixture.clock.advance(3500);
     let answer = executor.prepare(&fixture.act()).await;
-    assert!(answer.is_ok(), "the old one is good until it expires: {answer:?}");
+    assert!(
+        answer.is_ok(),
+        "the old one is good until it expires: {answer:?}"
+    );
     fixture.clock.advance(3500);
     let answer = executor.prepare(&fixture.act()).await;
     assert!(
@@ -247,6 +420,14 @@ async fn tokens_are_kept_renewed_and_not_printed() {
     let mut settings = fixture.settings();
     let secret_file = fixture.secrets.path().join("secret");
     std::fs::write(&secret_file, "hush").unwrap();
-    settings.azure.credentials = AzureCredentialsFrom::ClientSecret { tenant: "tenant".into(), client: "client".into(), secret_file };
-    fixture.executor_with(&settings).prepare(&fixture.act()).await.unwrap();
+    settings.azure.credentials = AzureCredentialsFrom::ClientSecret {
+        tenant: "tenant".into(),
+        client: "client".into(),
+        secret_file,
+    };
+    fixture
+        .executor_with(&settings)
+        .prepare(&fixture.act())
+        .await
+        .unwrap();
 }

@@ -51,7 +51,12 @@ pub enum Handling {
 impl Default for Gate {
     fn default() -> Self {
         let signal = || watch::channel(false).0;
-        Self { armed: Mutex::new(None), reached: signal(), released: signal(), done: signal() }
+        Self {
+            armed: Mutex::new(None),
+            reached: signal(),
+            released: signal(),
+            done: signal(),
+        }
     }
 }
 
@@ -127,7 +132,10 @@ impl Gate {
     pub async fn release(&self) {
         let mut done = self.done.subscribe();
         self.released.send_replace(true);
-        tokio::time::timeout(LIMIT, done.wait_for(|done| *done)).await.expect("the held call is done").unwrap();
+        tokio::time::timeout(LIMIT, done.wait_for(|done| *done))
+            .await
+            .expect("the held call is done")
+            .unwrap();
     }
 }
 

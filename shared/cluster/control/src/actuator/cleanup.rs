@@ -4,7 +4,9 @@ use super::Actuator;
 use picket_core::action::Digest;
 use picket_core::coordination::{CoordinatorStatus, LedgerEntry};
 use picket_core::ledger::EntryState;
-use picket_core::ports::{AuditLog, Coordinator, Journal, OuterLock, PortError, RemediationExecutor};
+use picket_core::ports::{
+    AuditLog, Coordinator, Journal, OuterLock, PortError, RemediationExecutor,
+};
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
@@ -16,12 +18,14 @@ const TRIES_MAX: u32 = 10;
 /// Pause after a failure, so that an unavailable server does not slow down every step.
 const PAUSE_MS: i64 = 30_000;
 
-/// Tracks prepared work by digest, because a new proposal of the same work reuses the earlier preparation.
+/// Tracks prepared work by digest, because a new proposal of the same work reuses the earlier
+/// preparation.
 #[derive(Debug, Default)]
 pub(super) struct CleanupQueue {
     /// Prepared but not claimed, oldest first.
     prepared: VecDeque<(Digest, Work)>,
-    /// Cancelled during this step. Cleanup waits for the next step, because this step's coordinator status may predate a STOP.
+    /// Cancelled during this step. Cleanup waits for the next step, because this step's coordinator
+    /// status may predate a STOP.
     newly_cancelled: Vec<(Digest, Work)>,
     due: VecDeque<(Digest, Work, u32)>,
     not_before: Option<Timestamp>,
@@ -52,30 +56,52 @@ impl CleanupQueue {
 
     /// Queues the work that was cancelled during the previous step.
     pub(super) fn begin_step(&mut self) {
-        self.due.extend(self.newly_cancelled.drain(..).map(|(digest, work)| (digest, work, 0)));
+        self.due.extend(
+            self.newly_cancelled
+                .drain(..)
+                .map(|(digest, work)| (digest, work, 0)),
+        );
     }
 }
 
-impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock> Actuator<C, X, A, J, L> {
-    /// Schedules the cleanup of a cancelled entry. Expired entries need none, because the agent proposes them again while the incident lasts.
+impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
+    Actuator<C, X, A, J, L>
+{
+    /// Schedules the cleanup of a cancelled entry. Expired entries need none, because the agent
+    /// proposes them again while the incident lasts.
     pub(super) fn schedule_cleanup(&mut self, entry: &LedgerEntry) {
-        let is_wanted = self.permits.values().any(|pending| pending.permit.body.digest == entry.digest);
+        let is_wanted = self
+            .permits
+            .values()
+            .any(|pending| pending.permit.body.digest == entry.digest);
         if entry.state == EntryState::Cancelled && !is_wanted {
             self.cleanup.cancelled(&entry.digest);
         }
     }
 
-    /// Cleans up one preparation, unless a STOP is waiting for fences. Failures are retried or logged, and never fail the step.
-    pub(super) async fn abandon_one(&mut self, status: &CoordinatorStatus, clock: &(dyn Fn() -> Timestamp + Send + Sync)) {
+    /// Cleans up one preparation, unless a STOP is waiting for fences. Failures are retried or
+    /// logged, and never fail the step.
+    pub(super) async fn abandon_one(
+        &mut self,
+        status: &CoordinatorStatus,
+        clock: &(dyn Fn() -> Timestamp + Send + Sync),
+    ) {
         let waits = status.stop.fences_missing.contains(&self.settings.cluster)
-            || self.cleanup.not_before.is_some_and(|not_before| clock() < not_before);
+            || self
+                .cleanup
+                .not_before
+                .is_some_and(|not_before| clock() < not_before);
         if waits {
             return;
         }
-        let Some((digest, work, tries)) = self.cleanup.due.pop_front() else { return };
+        let Some((digest, work, tries)) = self.cleanup.due.pop_front() else {
+            return;
+        };
         match self.ports.executor.abandon(&work).await {
             Ok(()) => self.cleanup.not_before = None,
-            Err(PortError::Unavailable { .. } | PortError::Timeout { .. }) if tries + 1 < TRIES_MAX => {
+            Err(PortError::Unavailable { .. } | PortError::Timeout { .. })
+                if tries + 1 < TRIES_MAX =>
+            {
                 self.cleanup.not_before = Some(clock().plus_ms(PAUSE_MS));
                 self.cleanup.due.push_back((digest, work, tries + 1));
             }

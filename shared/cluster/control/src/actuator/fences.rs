@@ -3,12 +3,18 @@
 use super::Actuator;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus};
 use picket_core::outcome::Report;
-use picket_core::ports::{AuditLog, Coordinator, Journal, OuterLock, PortResult, RemediationExecutor};
+use picket_core::ports::{
+    AuditLog, Coordinator, Journal, OuterLock, PortResult, RemediationExecutor,
+};
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 
-impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock> Actuator<C, X, A, J, L> {
-    /// Raises the cluster's fences to the token of the newest STOP if the coordinator is waiting for them, and reports once all are confirmed. Raising a fence is idempotent, so it is safe to repeat after a crash.
+impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
+    Actuator<C, X, A, J, L>
+{
+    /// Raises the cluster's fences to the token of the newest STOP if the coordinator is waiting
+    /// for them, and reports once all are confirmed. Raising a fence is idempotent, so it is safe
+    /// to repeat after a crash.
     pub(super) async fn raise_stop_fences(
         &mut self,
         status: &CoordinatorStatus,
@@ -16,7 +22,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
     ) -> PortResult<()> {
         let stop = &status.stop;
-        let reported_epoch = self.registration.map_or(0, |registration| registration.fenced_stop);
+        let reported_epoch = self
+            .registration
+            .map_or(0, |registration| registration.fenced_stop);
         if !stop.fences_missing.contains(&self.settings.cluster) || reported_epoch >= stop.epoch {
             return Ok(());
         }
@@ -26,11 +34,26 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             self.ports.executor.fence(work, stop.fence_token).await?;
         }
         let detail = serde_json::json!({ "stop_epoch": stop.epoch, "token": stop.fence_token, "open_claims": works.len() });
-        self.audit(clock(), "fences_raised", self.settings.cluster.as_str(), detail).await?;
+        self.audit(
+            clock(),
+            "fences_raised",
+            self.settings.cluster.as_str(),
+            detail,
+        )
+        .await?;
         let id = format!("fence-{}-{epoch}-{}", self.settings.cluster, stop.epoch);
-        let command = Command::FenceRaised { actuator_epoch: epoch, stop_epoch: stop.epoch };
-        if let Answer::Refused { violations } = self.ports.coordinator.submit(id.into(), command).await? {
-            tracing::warn!(?violations, "fences raised, but the coordinator refused the report because this actuator is no longer active");
+        let command = Command::FenceRaised {
+            actuator_epoch: epoch,
+            stop_epoch: stop.epoch,
+        };
+        if let Answer::Refused { violations } =
+            self.ports.coordinator.submit(id.into(), command).await?
+        {
+            tracing::warn!(
+                ?violations,
+                "fences raised, but the coordinator refused the report because this actuator is \
+                 no longer active"
+            );
         }
         if let Some(registration) = &mut self.registration {
             registration.fenced_stop = stop.epoch;
@@ -38,14 +61,24 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         Ok(())
     }
 
-    /// Returns the work that was claimed before the STOP and may still land. Reads the current ledger and also the journal, which may contain claims that a restored ledger lacks. All open claims of a restored ledger count: their tokens belong to the new restore epoch, but nothing has been claimed in that epoch yet.
+    /// Returns the work that was claimed before the STOP and may still land. Reads the current
+    /// ledger and also the journal, which may contain claims that a restored ledger lacks. All open
+    /// claims of a restored ledger count: their tokens belong to the new restore epoch, but nothing
+    /// has been claimed in that epoch yet.
     async fn unfenced_work(&self, status: &CoordinatorStatus) -> PortResult<Vec<Work>> {
         let (token, restored) = (status.stop.fence_token, status.restore.is_some());
         let ledger = self.ports.coordinator.entries(0).await?;
-        let open = ledger.into_iter().filter(|e| e.waits_for_fence() && self.is_ours(e));
-        let mut works: Vec<Work> = open.filter(|e| restored || e.tokens.values().all(|t| *t < token)).map(|e| e.work).collect();
+        let open = ledger
+            .into_iter()
+            .filter(|e| e.waits_for_fence() && self.is_ours(e));
+        let mut works: Vec<Work> = open
+            .filter(|e| restored || e.tokens.values().all(|t| *t < token))
+            .map(|e| e.work)
+            .collect();
         let journals = self.ports.journal.open_entries().await?;
-        let unproven = journals.into_iter().filter(|j| j.token < token && !j.report.as_ref().is_some_and(Report::is_fenced));
+        let unproven = journals
+            .into_iter()
+            .filter(|j| j.token < token && !j.report.as_ref().is_some_and(Report::is_fenced));
         works.extend(unproven.map(|j| j.work));
         Ok(works)
     }

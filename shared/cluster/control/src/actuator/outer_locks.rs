@@ -1,4 +1,5 @@
-//! Manages outer locks. The actuator acquires them before a claim, and holds them until the ledger shows the claim as resolved.
+//! Manages outer locks. The actuator acquires them before a claim, and holds them until the ledger
+//! shows the claim as resolved.
 
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -35,12 +36,17 @@ pub(super) enum AcquireResult {
     },
 }
 
-/// Returns true while an entry needs its outer lock: its claim may be in flight or is unresolved [M12], or its write may still land. An undo acquires its own lock.
+/// Returns true while an entry needs its outer lock: its claim may be in flight or is unresolved
+/// [M12], or its write may still land. An undo acquires its own lock.
 pub(super) const fn keeps_lock(entry: &LedgerEntry) -> bool {
-    matches!(entry.state, EntryState::Permitted | EntryState::Claimed | EntryState::Indeterminate) || entry.waits_for_fence()
+    matches!(
+        entry.state,
+        EntryState::Permitted | EntryState::Claimed | EntryState::Indeterminate
+    ) || entry.waits_for_fence()
 }
 
-/// The locks of this process, by entry. Locks from before a restart are not tracked, and expire with their TTL.
+/// The locks of this process, by entry. Locks from before a restart are not tracked, and expire
+/// with their TTL.
 #[derive(Debug)]
 pub(super) struct OuterLocks<L> {
     /// `None` if no outer lock is configured.
@@ -51,14 +57,30 @@ pub(super) struct OuterLocks<L> {
 
 impl<L: OuterLock> OuterLocks<L> {
     pub(super) const fn new(port: Option<OuterLocking<L>>) -> Self {
-        Self { port, held: BTreeMap::new(), waiting: BTreeSet::new() }
+        Self {
+            port,
+            held: BTreeMap::new(),
+            waiting: BTreeSet::new(),
+        }
     }
 
     /// Acquires all scopes for an entry, or none. `scopes` is sorted to prevent deadlock.
-    pub(super) async fn take(&mut self, entry: &EntryId, holder: &str, scopes: Vec<Scope>) -> PortResult<AcquireResult> {
-        let Some(port) = &self.port else { return Ok(AcquireResult::Acquired) };
+    pub(super) async fn take(
+        &mut self,
+        entry: &EntryId,
+        holder: &str,
+        scopes: Vec<Scope>,
+    ) -> PortResult<AcquireResult> {
+        let Some(port) = &self.port else {
+            return Ok(AcquireResult::Acquired);
+        };
         // Record the lock first, so that it is released even if the response is lost.
-        let held = EntryLocks { holder: holder.to_owned(), scopes: scopes.clone(), fences: BTreeMap::new(), lost: false };
+        let held = EntryLocks {
+            holder: holder.to_owned(),
+            scopes: scopes.clone(),
+            fences: BTreeMap::new(),
+            lost: false,
+        };
         let held = self.held.entry(entry.clone()).or_insert(held);
         for scope in scopes {
             let Some(grant) = port.lock.acquire(&scope, holder, port.ttl_ms).await? else {
@@ -67,7 +89,8 @@ impl<L: OuterLock> OuterLocks<L> {
                 self.waiting.insert(entry.clone());
                 return Ok(AcquireResult::Contended { first });
             };
-            held.fences.extend(grant.fence.map(|fence| (scope.to_string(), fence)));
+            held.fences
+                .extend(grant.fence.map(|fence| (scope.to_string(), fence)));
         }
         held.lost = false;
         self.waiting.remove(entry);
@@ -76,11 +99,17 @@ impl<L: OuterLock> OuterLocks<L> {
 
     /// Returns how long an entry's locks are guaranteed to last, in real time.
     pub(super) fn remaining_ms(&self, entry: &EntryId) -> u64 {
-        let Some(port) = &self.port else { return u64::MAX };
-        self.held.get(entry).filter(|held| !held.lost).map_or(0, |held| remaining_ms(&port.lock, held))
+        let Some(port) = &self.port else {
+            return u64::MAX;
+        };
+        self.held
+            .get(entry)
+            .filter(|held| !held.lost)
+            .map_or(0, |held| remaining_ms(&port.lock, held))
     }
 
-    /// Renews an entry's locks once half of the TTL has passed, and returns whether they are still valid.
+    /// Renews an entry's locks once half of the TTL has passed, and returns whether they are still
+    /// valid.
     pub(super) async fn still_held(&mut self, entry: &EntryId) -> bool {
         if let (Some(port), Some(held)) = (&self.port, self.held.get_mut(entry)) {
             // If the server does not answer, the lock stays valid for its remaining time.
@@ -89,7 +118,8 @@ impl<L: OuterLock> OuterLocks<L> {
         self.remaining_ms(entry) > 0
     }
 
-    /// Renews the locks that are due, once per step. Stops at the first error, so that an unresponsive server delays the step only once.
+    /// Renews the locks that are due, once per step. Stops at the first error, so that an
+    /// unresponsive server delays the step only once.
     pub(super) async fn renew_all(&mut self) {
         let Some(port) = &self.port else { return };
         for (entry, held) in &mut self.held {
@@ -103,7 +133,9 @@ impl<L: OuterLock> OuterLocks<L> {
     /// Releases an entry's locks. If that fails, they expire with their TTL.
     pub(super) async fn release(&mut self, entry: &EntryId) {
         self.waiting.remove(entry);
-        let (Some(port), Some(held)) = (&self.port, self.held.remove(entry)) else { return };
+        let (Some(port), Some(held)) = (&self.port, self.held.remove(entry)) else {
+            return;
+        };
         for scope in &held.scopes {
             if let Err(error) = port.lock.release(scope, &held.holder).await {
                 tracing::warn!(%entry, %scope, %error, "failed to release an outer lock; it will expire with its TTL");
@@ -112,7 +144,13 @@ impl<L: OuterLock> OuterLocks<L> {
     }
 
     pub(super) async fn release_all_but(&mut self, keep: &BTreeSet<EntryId>) {
-        let over: Vec<_> = self.held.keys().chain(&self.waiting).filter(|id| !keep.contains(*id)).cloned().collect();
+        let over: Vec<_> = self
+            .held
+            .keys()
+            .chain(&self.waiting)
+            .filter(|id| !keep.contains(*id))
+            .cloned()
+            .collect();
         for entry in over {
             self.release(&entry).await;
         }
@@ -121,12 +159,18 @@ impl<L: OuterLock> OuterLocks<L> {
     /// Describes an entry's locks for the claim's audit record.
     pub(super) fn record(&self, entry: &EntryId) -> Option<serde_json::Value> {
         let held = self.held.get(entry)?;
-        Some(serde_json::json!({ "holder": held.holder, "scopes": held.scopes, "fences": held.fences }))
+        Some(
+            serde_json::json!({ "holder": held.holder, "scopes": held.scopes, "fences": held.fences }),
+        )
     }
 }
 
 fn remaining_ms<L: OuterLock>(lock: &L, held: &EntryLocks) -> u64 {
-    held.scopes.iter().map(|scope| lock.remaining_ms(scope, &held.holder)).min().unwrap_or(u64::MAX)
+    held.scopes
+        .iter()
+        .map(|scope| lock.remaining_ms(scope, &held.holder))
+        .min()
+        .unwrap_or(u64::MAX)
 }
 
 async fn renew<L: OuterLock>(port: &OuterLocking<L>, held: &mut EntryLocks) -> PortResult<()> {

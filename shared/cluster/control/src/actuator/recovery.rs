@@ -1,25 +1,34 @@
-//! Proves, records and reports the results of claims, including those from before a restart [M1, M2, M4].
+//! Proves, records and reports the results of claims, including those from before a restart [M1,
+//! M2, M4].
 
 use super::Actuator;
 use picket_core::claim::ClaimRequest;
 use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::ids::EntryId;
 use picket_core::outcome::Report;
-use picket_core::ports::{AuditLog, Coordinator, Journal, JournalEntry, OuterLock, PortError, PortResult, Proof, RemediationExecutor};
+use picket_core::ports::{
+    AuditLog, Coordinator, Journal, JournalEntry, OuterLock, PortError, PortResult, Proof,
+    RemediationExecutor,
+};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 
-/// Number of ended ledger entries to read after a restart. The journal also retains claims of ended actions.
+/// Number of ended ledger entries to read after a restart. The journal also retains claims of ended
+/// actions.
 const ENDED_MAX: usize = 256;
 
-/// Returns true if the ledger granted exactly this claim. Another process may have claimed the entry with a different reading of the target.
+/// Returns true if the ledger granted exactly this claim. Another process may have claimed the
+/// entry with a different reading of the target.
 pub(super) fn is_granted(entry: &LedgerEntry, claim: &ClaimRequest) -> bool {
     entry.claim.as_ref() == Some(claim)
 }
 
-impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock> Actuator<C, X, A, J, L> {
-    /// Rebuilds the state after an actuator restart or a coordinator restore. Earlier claims are proven, and their writes are never repeated [M4].
+impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
+    Actuator<C, X, A, J, L>
+{
+    /// Rebuilds the state after an actuator restart or a coordinator restore. Earlier claims are
+    /// proven, and their writes are never repeated [M4].
     pub(super) async fn resume(&mut self, restored: bool) -> PortResult<()> {
         let ledger = self.ports.coordinator.entries(ENDED_MAX).await?;
         self.sent.clear();
@@ -27,22 +36,37 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         self.unproven.clear();
         self.unreported.clear();
         self.retained.clear();
-        self.unfenced = ledger.iter().filter(|e| e.waits_for_fence() && self.is_ours(e)).map(|e| (e.id.clone(), e.clone())).collect();
+        self.unfenced = ledger
+            .iter()
+            .filter(|e| e.waits_for_fence() && self.is_ours(e))
+            .map(|e| (e.id.clone(), e.clone()))
+            .collect();
         for mut journal in self.ports.journal.open_entries().await? {
-            let granted = ledger.iter().find(|e| e.id == *journal.entry() && is_granted(e, &journal.claim));
-            match (granted.map(LedgerEntry::waits_for_fence), journal.report.as_ref().map(Report::is_fenced)) {
+            let granted = ledger
+                .iter()
+                .find(|e| e.id == *journal.entry() && is_granted(e, &journal.claim));
+            match (
+                granted.map(LedgerEntry::waits_for_fence),
+                journal.report.as_ref().map(Report::is_fenced),
+            ) {
                 (Some(true), Some(true)) => self.unreported.push(journal),
                 (Some(true), _) => self.unproven.push(journal),
                 (Some(false), None) => {
-                    // Another process raised the fence, so the write's effect can no longer be determined.
+                    // Another process raised the fence, so the write's effect can no longer be
+                    // determined.
                     let why = "it was fenced before it was proven".to_owned();
-                    journal.report = Some(Report::CannotTell { why, landed: None, fenced: true });
+                    journal.report = Some(Report::CannotTell {
+                        why,
+                        landed: None,
+                        fenced: true,
+                    });
                     self.ports.journal.write(&journal).await?;
                     self.retained.add(&journal);
                 }
                 // The ledger has the report, or has already dropped the entry.
                 (Some(false), Some(_)) | (None, Some(true)) => self.retained.add(&journal),
-                // The coordinator may have granted the claim before the restore. Prove it, then upload it.
+                // The coordinator may have granted the claim before the restore. Prove it, then
+                // upload it.
                 (None, _) if restored => self.unproven.push(journal),
                 // The claim was never granted, and its epoch can no longer claim.
                 (None, _) => self.ports.journal.forget(journal.entry()).await?,
@@ -51,9 +75,20 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         Ok(())
     }
 
-    /// Recovers unfenced claims that this process does not track: those from before a restart, those of other processes, and those whose proof failed. A journal entry counts only if it matches the claim that the ledger granted.
-    pub(super) async fn recover_claims(&mut self, epoch: u64, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<()> {
-        let left: Vec<LedgerEntry> = self.unfenced.values().filter(|e| !self.is_tracked(&e.id)).cloned().collect();
+    /// Recovers unfenced claims that this process does not track: those from before a restart,
+    /// those of other processes, and those whose proof failed. A journal entry counts only if it
+    /// matches the claim that the ledger granted.
+    pub(super) async fn recover_claims(
+        &mut self,
+        epoch: u64,
+        clock: &(dyn Fn() -> Timestamp + Send + Sync),
+    ) -> PortResult<()> {
+        let left: Vec<LedgerEntry> = self
+            .unfenced
+            .values()
+            .filter(|e| !self.is_tracked(&e.id))
+            .cloned()
+            .collect();
         let mut first = Ok(());
         for entry in left {
             match self.recover_claim(epoch, &entry, clock).await {
@@ -65,7 +100,12 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         first
     }
 
-    async fn recover_claim(&mut self, epoch: u64, entry: &LedgerEntry, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<()> {
+    async fn recover_claim(
+        &mut self,
+        epoch: u64,
+        entry: &LedgerEntry,
+        clock: &(dyn Fn() -> Timestamp + Send + Sync),
+    ) -> PortResult<()> {
         let journals = self.ports.journal.open_entries().await?;
         match journals.into_iter().find(|j| is_granted(entry, &j.claim)) {
             Some(journal) if journal.report.is_none() => self.prove(epoch, journal, clock).await,
@@ -76,10 +116,15 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     fn is_tracked(&self, id: &EntryId) -> bool {
         self.sent.contains_key(id)
             || self.retained.contains(id)
-            || self.unproven.iter().chain(&self.unreported).any(|journal| journal.entry() == id)
+            || self
+                .unproven
+                .iter()
+                .chain(&self.unreported)
+                .any(|journal| journal.entry() == id)
     }
 
-    /// Fences the target of an unprovable claim in its current state. An operator must resolve the result.
+    /// Fences the target of an unprovable claim in its current state. An operator must resolve the
+    /// result.
     async fn fence_unproven(
         &mut self,
         epoch: u64,
@@ -88,17 +133,45 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
     ) -> PortResult<()> {
         let token = entry.tokens.values().max().copied().unwrap_or_default();
-        self.ports.executor.fence(&entry.work, FencingToken(token.0.saturating_add(1))).await?;
-        let why = "nothing here could prove it; its target was fenced, so nothing more of it can land".to_owned();
-        let report = Report::CannotTell { why, landed: None, fenced: true };
+        self.ports
+            .executor
+            .fence(&entry.work, FencingToken(token.0.saturating_add(1)))
+            .await?;
+        let why = "nothing here could prove it; its target was fenced, so nothing more of it can \
+                   land"
+            .to_owned();
+        let report = Report::CannotTell {
+            why,
+            landed: None,
+            fenced: true,
+        };
         if let Some(journal) = journal {
-            return self.settle(epoch, JournalEntry { report: Some(report), ..journal }, clock()).await;
+            return self
+                .settle(
+                    epoch,
+                    JournalEntry {
+                        report: Some(report),
+                        ..journal
+                    },
+                    clock(),
+                )
+                .await;
         }
-        self.audit(clock(), "cannot_tell", entry.id.as_str(), serde_json::to_value(&report).unwrap_or_default()).await?;
+        self.audit(
+            clock(),
+            "cannot_tell",
+            entry.id.as_str(),
+            serde_json::to_value(&report).unwrap_or_default(),
+        )
+        .await?;
         self.submit_report(epoch, &entry.id, report).await
     }
 
-    pub(super) async fn prove_all(&mut self, epoch: u64, clock: &(dyn Fn() -> Timestamp + Send + Sync)) -> PortResult<()> {
+    pub(super) async fn prove_all(
+        &mut self,
+        epoch: u64,
+        clock: &(dyn Fn() -> Timestamp + Send + Sync),
+    ) -> PortResult<()> {
         let mut first = Ok(());
         for journal in std::mem::take(&mut self.unproven) {
             // A failed proof is queued again and does not block the others.
@@ -113,15 +186,35 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         mut journal: JournalEntry,
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
     ) -> PortResult<()> {
-        let proof = self.ports.executor.prove(journal.entry(), journal.token, &journal.work, &journal.before, clock()).await;
+        let proof = self
+            .ports
+            .executor
+            .prove(
+                journal.entry(),
+                journal.token,
+                &journal.work,
+                &journal.before,
+                clock(),
+            )
+            .await;
         journal.report = Some(match proof {
             Ok(Proof::Effect(receipt)) => Report::Applied { receipt },
             Ok(Proof::Absence) => Report::NoEffect {
-                why: "the fence was raised on exactly the version before: the write never took effect and never will".into(),
+                why: "the fence was raised on exactly the version before: the write never took \
+                      effect and never will"
+                    .into(),
             },
-            Ok(Proof::Neither(why)) => Report::CannotTell { why, landed: None, fenced: true },
+            Ok(Proof::Neither(why)) => Report::CannotTell {
+                why,
+                landed: None,
+                fenced: true,
+            },
             // Nothing was read or raised.
-            Err(PortError::Refused { what, why, .. }) => Report::CannotTell { why: format!("{what}: {why}"), landed: None, fenced: false },
+            Err(PortError::Refused { what, why, .. }) => Report::CannotTell {
+                why: format!("{what}: {why}"),
+                landed: None,
+                fenced: false,
+            },
             Err(error) => {
                 self.unproven.push(journal);
                 return Err(error);
@@ -131,7 +224,12 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     }
 
     /// Writes the outcome to the journal, the audit log and the coordinator, in this order.
-    pub(super) async fn settle(&mut self, epoch: u64, mut journal: JournalEntry, now: Timestamp) -> PortResult<()> {
+    pub(super) async fn settle(
+        &mut self,
+        epoch: u64,
+        mut journal: JournalEntry,
+        now: Timestamp,
+    ) -> PortResult<()> {
         if journal.report.as_ref().is_some_and(Report::is_fenced) {
             // The content was only needed for the proof.
             journal.before.content = serde_json::Value::Null;
@@ -168,9 +266,15 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     async fn submit_report(&self, epoch: u64, entry: &EntryId, report: Report) -> PortResult<()> {
         // An unfenced report is later followed by a fenced one, which needs a different request id.
         let fenced = if report.is_fenced() { "fenced" } else { "open" };
-        let command = Command::Report { entry: entry.clone(), actuator_epoch: epoch, report };
+        let command = Command::Report {
+            entry: entry.clone(),
+            actuator_epoch: epoch,
+            report,
+        };
         let id = format!("report-{entry}-{epoch}-{fenced}");
-        if let Answer::Refused { violations } = self.ports.coordinator.submit(id.into(), command).await? {
+        if let Answer::Refused { violations } =
+            self.ports.coordinator.submit(id.into(), command).await?
+        {
             tracing::debug!(%entry, ?violations, "a report was only audited");
         }
         Ok(())

@@ -1,9 +1,13 @@
-//! Retains claims in the journal until a backup covers them. After a restore, the journal is the only record of actions since the backup (docs/protocol.md, "Restore from backup").
+//! Retains claims in the journal until a backup covers them. After a restore, the journal is the
+//! only record of actions since the backup (docs/protocol.md, "Restore from backup").
 
 use super::Actuator;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus};
 use picket_core::ids::EntryId;
-use picket_core::ports::{AuditLog, Coordinator, Journal, JournalEntry, OuterLock, PortError, PortResult, RemediationExecutor};
+use picket_core::ports::{
+    AuditLog, Coordinator, Journal, JournalEntry, OuterLock, PortError, PortResult,
+    RemediationExecutor,
+};
 use picket_core::restore::JournaledAct;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -29,11 +33,20 @@ struct RetainedEntry {
 
 impl RetainedEntries {
     pub(super) const fn new() -> Self {
-        Self { entries: BTreeMap::new(), uploads: 0 }
+        Self {
+            entries: BTreeMap::new(),
+            uploads: 0,
+        }
     }
 
     pub(super) fn add(&mut self, journal: &JournalEntry) {
-        self.entries.insert(journal.entry().clone(), RetainedEntry { at: journal.at, revision: None });
+        self.entries.insert(
+            journal.entry().clone(),
+            RetainedEntry {
+                at: journal.at,
+                revision: None,
+            },
+        );
     }
 
     pub(super) fn contains(&self, entry: &EntryId) -> bool {
@@ -45,17 +58,34 @@ impl RetainedEntries {
     }
 
     /// Removes and returns the entries that a backup covers or that exceed the age or count limit.
-    fn take_covered(&mut self, status: &CoordinatorStatus, age_ms: i64, entries_max: usize) -> Vec<EntryId> {
+    fn take_covered(
+        &mut self,
+        status: &CoordinatorStatus,
+        age_ms: i64,
+        entries_max: usize,
+    ) -> Vec<EntryId> {
         for retained in self.entries.values_mut() {
             retained.revision.get_or_insert(status.revision);
         }
         let is_done = |retained: &RetainedEntry| {
-            retained.revision.is_some_and(|revision| revision <= status.backup_revision) || status.now.since_ms(retained.at) > age_ms
+            retained
+                .revision
+                .is_some_and(|revision| revision <= status.backup_revision)
+                || status.now.since_ms(retained.at) > age_ms
         };
-        let mut done: Vec<EntryId> = self.entries.iter().filter(|(_, retained)| is_done(retained)).map(|(id, _)| id.clone()).collect();
+        let mut done: Vec<EntryId> = self
+            .entries
+            .iter()
+            .filter(|(_, retained)| is_done(retained))
+            .map(|(id, _)| id.clone())
+            .collect();
         let too_many = (self.entries.len() - done.len()).saturating_sub(entries_max);
-        let mut left: Vec<_> =
-            self.entries.iter().filter(|(_, retained)| !is_done(retained)).map(|(id, retained)| (retained.at, id.clone())).collect();
+        let mut left: Vec<_> = self
+            .entries
+            .iter()
+            .filter(|(_, retained)| !is_done(retained))
+            .map(|(id, retained)| (retained.at, id.clone()))
+            .collect();
         left.sort();
         done.extend(left.into_iter().take(too_many).map(|(_, id)| id));
         for id in &done {
@@ -84,31 +114,61 @@ fn pages(acts: impl Iterator<Item = JournaledAct>) -> Vec<Vec<JournaledAct>> {
     pages
 }
 
-impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock> Actuator<C, X, A, J, L> {
+impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
+    Actuator<C, X, A, J, L>
+{
     pub(super) async fn forget_covered(&mut self, status: &CoordinatorStatus) -> PortResult<()> {
         // A restored coordinator may not know these entries yet.
         if status.restore.is_some() {
             return Ok(());
         }
-        for entry in self.retained.take_covered(status, self.settings.journal_age_ms, self.settings.journal_entries_max) {
+        for entry in self.retained.take_covered(
+            status,
+            self.settings.journal_age_ms,
+            self.settings.journal_entries_max,
+        ) {
             self.ports.journal.forget(&entry).await?;
         }
         Ok(())
     }
 
-    /// Uploads the whole journal after a restore. Runs after the claims in it have been proven [M13].
-    pub(super) async fn upload_after_restore(&mut self, status: &CoordinatorStatus, epoch: u64) -> PortResult<()> {
-        let asked = status.restore.as_ref().is_some_and(|restore| restore.journals_missing.contains(&self.settings.cluster));
+    /// Uploads the whole journal after a restore. Runs after the claims in it have been proven
+    /// [M13].
+    pub(super) async fn upload_after_restore(
+        &mut self,
+        status: &CoordinatorStatus,
+        epoch: u64,
+    ) -> PortResult<()> {
+        let asked = status
+            .restore
+            .as_ref()
+            .is_some_and(|restore| restore.journals_missing.contains(&self.settings.cluster));
         if !asked {
             return Ok(());
         }
-        let pages = pages(self.ports.journal.open_entries().await?.into_iter().map(JournaledAct::from));
+        let pages = pages(
+            self.ports
+                .journal
+                .open_entries()
+                .await?
+                .into_iter()
+                .map(JournaledAct::from),
+        );
         self.retained.uploads += 1;
         let last = pages.len().saturating_sub(1);
         for (page, acts) in pages.into_iter().enumerate() {
-            let id = format!("journal-{}-{epoch}-{}-{page}", self.settings.cluster, self.retained.uploads);
-            let command = Command::UploadJournal { actuator_epoch: epoch, acts, last: page == last };
-            if let Answer::Refused { violations } = self.ports.coordinator.submit(id.into(), command).await? {
+            let id = format!(
+                "journal-{}-{epoch}-{}-{page}",
+                self.settings.cluster, self.retained.uploads
+            );
+            let command = Command::UploadJournal {
+                actuator_epoch: epoch,
+                acts,
+                last: page == last,
+            };
+            if let Answer::Refused { violations } =
+                self.ports.coordinator.submit(id.into(), command).await?
+            {
                 return Err(PortError::refused("journal", format!("{violations:?}")));
             }
         }

@@ -1,4 +1,5 @@
-//! The actuator with a scripted coordinator and target, an outer lock in memory and a journal on disk.
+//! The actuator with a scripted coordinator and target, an outer lock in memory and a journal on
+//! disk.
 
 mod fencing;
 mod retention;
@@ -10,13 +11,18 @@ use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryLockServer, InMemoryO
 use picket_adapters::journal::FileJournal;
 use picket_core::action::{Action, Digest, Remediation};
 use picket_core::claim::{ClaimBody, ClaimConfirmation, ClaimRequest, ClaimedAction};
-use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerChange, LedgerEntry, StopView, WatchPage};
+use picket_core::coordination::{
+    Answer, Command, CoordinatorStatus, LedgerChange, LedgerEntry, StopView, WatchPage,
+};
 use picket_core::ids::{AgentKind, EntryId, RequestId, ServiceId};
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::{ObjectRef, Receipt, Report};
 use picket_core::permit::{Permit, PermitBody};
-use picket_core::ports::{AuditLog as _, Coordinator, OuterLock as _, PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{
+    AuditLog as _, Coordinator, OuterLock as _, PortError, PortResult, Proof, RemediationExecutor,
+    TargetSnapshot,
+};
 use picket_core::proposal::{Proposal, Work};
 use picket_core::restore::{JournaledAct, RestoreView};
 use picket_core::scope::{FencingToken, Scope};
@@ -31,7 +37,12 @@ const WRITE_MS: i64 = 3000;
 const DAY_MS: i64 = 24 * 3_600_000;
 
 fn work() -> Work {
-    Work::Do { action: Action { service: ServiceId::new("east", "shop", "cart"), remediation: Remediation::RolloutRestart } }
+    Work::Do {
+        action: Action {
+            service: ServiceId::new("east", "shop", "cart"),
+            remediation: Remediation::RolloutRestart,
+        },
+    }
 }
 
 fn scope() -> Scope {
@@ -48,7 +59,10 @@ fn permit(entry: &str, namespace: &str) -> Permit {
         cluster: "east".into(),
         work: work(),
         digest: work().digest(),
-        tokens: BTreeMap::from([(Scope::Namespace("east".into(), namespace.to_owned()), FencingToken(3))]),
+        tokens: BTreeMap::from([(
+            Scope::Namespace("east".into(), namespace.to_owned()),
+            FencingToken(3),
+        )]),
         reserved_pods: 1,
         issued_at: Timestamp(0),
         expires_at: Timestamp(20_000_000),
@@ -135,7 +149,10 @@ impl Ledger {
             by_others: None,
             tokens: body.tokens.clone(),
             actuator_epoch: None,
-            claim: known.claim.clone().filter(|_| state != EntryState::Permitted),
+            claim: known
+                .claim
+                .clone()
+                .filter(|_| state != EntryState::Permitted),
             fenced: known.fenced,
             asked: None,
             report: known.report.clone(),
@@ -182,7 +199,13 @@ impl World {
 
     fn permit(&self, entry: &str, namespace: &str) {
         let mut ledger = self.ledger.lock().unwrap();
-        let known = FakeEntry { permit: permit(entry, namespace), state: EntryState::Permitted, claim: None, report: None, fenced: false };
+        let known = FakeEntry {
+            permit: permit(entry, namespace),
+            state: EntryState::Permitted,
+            claim: None,
+            report: None,
+            fenced: false,
+        };
         ledger.entries.insert(entry.into(), known);
         ledger.changes.push((entry.into(), EntryState::Permitted));
     }
@@ -200,8 +223,13 @@ impl World {
     }
 
     fn record_call(&self, what: &str) {
-        let holder =
-            self.locks.holder(&scope()).map_or("unlocked", |holder| if holder.starts_with("picket/") { "locked" } else { "foreign" });
+        let holder = self.locks.holder(&scope()).map_or("unlocked", |holder| {
+            if holder.starts_with("picket/") {
+                "locked"
+            } else {
+                "foreign"
+            }
+        });
         self.calls.lock().unwrap().push(format!("{what}, {holder}"));
     }
 
@@ -225,17 +253,43 @@ impl World {
             journal_entries_max: 3,
         };
         let journal = FileJournal::open(self.journal.path()).unwrap();
-        let ports = ActuatorPorts { coordinator: self.clone(), executor: self.clone(), audit: self.audit.clone(), journal };
-        Actuator::new(settings, ports, Some(OuterLocking { lock: self.locks.client(), ttl_ms: TTL_MS }))
+        let ports = ActuatorPorts {
+            coordinator: self.clone(),
+            executor: self.clone(),
+            audit: self.audit.clone(),
+            journal,
+        };
+        Actuator::new(
+            settings,
+            ports,
+            Some(OuterLocking {
+                lock: self.locks.client(),
+                ttl_ms: TTL_MS,
+            }),
+        )
     }
 
-    async fn step(&self, actuator: &mut Actuator<Self, Self, InMemoryAuditLog, FileJournal, InMemoryOuterLock>) -> PortResult<()> {
+    async fn step(
+        &self,
+        actuator: &mut Actuator<Self, Self, InMemoryAuditLog, FileJournal, InMemoryOuterLock>,
+    ) -> PortResult<()> {
         let now_ms = Arc::clone(&self.now_ms);
-        actuator.step(&move || Timestamp(now_ms.load(Ordering::SeqCst).cast_signed()), 0).await
+        actuator
+            .step(
+                &move || Timestamp(now_ms.load(Ordering::SeqCst).cast_signed()),
+                0,
+            )
+            .await
     }
 
     async fn audited(&self, kind: &str) -> usize {
-        self.audit.read(1, 1000).await.unwrap().iter().filter(|record| record.entry.kind == kind).count()
+        self.audit
+            .read(1, 1000)
+            .await
+            .unwrap()
+            .iter()
+            .filter(|record| record.entry.kind == kind)
+            .count()
     }
 }
 
@@ -253,14 +307,18 @@ impl Coordinator for World {
         match command {
             Command::Claim { claim } => {
                 if ledger.claims == Claims::Refused {
-                    return Ok(Answer::Refused { violations: vec![Violation::new(LimitRule::Cooldown, None, "too soon")] });
+                    return Ok(Answer::Refused {
+                        violations: vec![Violation::new(LimitRule::Cooldown, None, "too soon")],
+                    });
                 }
                 if ledger.claims != (Claims::Unanswered { committed: false }) {
                     ledger.entries.get_mut(&claim.entry).unwrap().claim = Some(claim.clone());
                     ledger.set(&claim.entry, EntryState::Claimed);
                 }
                 if ledger.claims != Claims::Confirmed {
-                    return Err(PortError::Timeout { what: "claim".into() });
+                    return Err(PortError::Timeout {
+                        what: "claim".into(),
+                    });
                 }
                 let body = ClaimBody {
                     entry: claim.entry,
@@ -270,11 +328,19 @@ impl Coordinator for World {
                     act_deadline: Timestamp(30_000),
                     token: FencingToken(3),
                 };
-                Ok(Answer::Claimed { confirmation: ClaimConfirmation::sign(body, &key()) })
+                Ok(Answer::Claimed {
+                    confirmation: ClaimConfirmation::sign(body, &key()),
+                })
             }
             Command::Report { entry, report, .. } => {
                 let Some(known) = ledger.entries.get_mut(&entry) else {
-                    return Ok(Answer::Refused { violations: vec![Violation::new(LimitRule::NotAllowed, None, "not in the ledger")] });
+                    return Ok(Answer::Refused {
+                        violations: vec![Violation::new(
+                            LimitRule::NotAllowed,
+                            None,
+                            "not in the ledger",
+                        )],
+                    });
                 };
                 known.fenced = report.is_fenced();
                 let state = match (known.state, &report) {
@@ -306,7 +372,9 @@ impl Coordinator for World {
             }
             _ => {
                 ledger.epochs += 1;
-                Ok(Answer::Epoch { epoch: ledger.epochs })
+                Ok(Answer::Epoch {
+                    epoch: ledger.epochs,
+                })
             }
         }
     }
@@ -334,39 +402,87 @@ impl Coordinator for World {
 
     async fn entries(&self, settled_max: usize) -> PortResult<Vec<LedgerEntry>> {
         let ledger = self.ledger.lock().unwrap();
-        let entries = ledger.entries.iter().map(|(id, known)| ledger.entry(id, known.state));
-        Ok(entries.filter(|e| settled_max > 0 || !e.is_over()).collect())
+        let entries = ledger
+            .entries
+            .iter()
+            .map(|(id, known)| ledger.entry(id, known.state));
+        Ok(entries
+            .filter(|e| settled_max > 0 || !e.is_over())
+            .collect())
     }
 
     async fn watch(&self, revision: u64, _wait_ms: u64) -> PortResult<WatchPage> {
         let ledger = self.ledger.lock().unwrap();
-        let changes = ledger.changes.iter().zip(1_u64..).filter(|(_, at)| *at > revision);
+        let changes = ledger
+            .changes
+            .iter()
+            .zip(1_u64..)
+            .filter(|(_, at)| *at > revision);
         let changes = changes.map(|((id, state), revision)| {
-            let permit = (*state == EntryState::Permitted).then(|| ledger.entries[id].permit.clone());
-            LedgerChange { revision, entry: ledger.entry(id, *state), permit }
+            let permit =
+                (*state == EntryState::Permitted).then(|| ledger.entries[id].permit.clone());
+            LedgerChange {
+                revision,
+                entry: ledger.entry(id, *state),
+                permit,
+            }
         });
-        Ok(WatchPage { now: None, changes: changes.collect(), revision: ledger.changes.len() as u64, compacted: false })
+        Ok(WatchPage {
+            now: None,
+            changes: changes.collect(),
+            revision: ledger.changes.len() as u64,
+            compacted: false,
+        })
     }
 }
 
 impl RemediationExecutor for World {
     async fn prepare(&self, _work: &Work) -> PortResult<TargetSnapshot> {
         self.record_call("read");
-        if self.not_ready.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok() {
-            return Err(PortError::Unavailable { what: "the merge".into(), why: "its checks are not green yet".into() });
+        if self
+            .not_ready
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| {
+                left.checked_sub(1)
+            })
+            .is_ok()
+        {
+            return Err(PortError::Unavailable {
+                what: "the merge".into(),
+                why: "its checks are not green yet".into(),
+            });
         }
         if self.refuses.load(Ordering::SeqCst) {
-            return Err(PortError::refused("Deployment shop/cart", "an autoscaler sets its replicas"));
+            return Err(PortError::refused(
+                "Deployment shop/cart",
+                "an autoscaler sets its replicas",
+            ));
         }
-        Ok(TargetSnapshot { object: ObjectRef::default(), resource_version: "7".into(), token: None, content: serde_json::json!("whole") })
+        Ok(TargetSnapshot {
+            object: ObjectRef::default(),
+            resource_version: "7".into(),
+            token: None,
+            content: serde_json::json!("whole"),
+        })
     }
 
-    async fn execute(&self, _claimed: &ClaimedAction, _before: &TargetSnapshot, _now: Timestamp) -> PortResult<Receipt> {
+    async fn execute(
+        &self,
+        _claimed: &ClaimedAction,
+        _before: &TargetSnapshot,
+        _now: Timestamp,
+    ) -> PortResult<Receipt> {
         self.record_call("write");
         Ok(Receipt::default())
     }
 
-    async fn prove(&self, _: &EntryId, _: FencingToken, _: &Work, _: &TargetSnapshot, _: Timestamp) -> PortResult<Proof> {
+    async fn prove(
+        &self,
+        _: &EntryId,
+        _: FencingToken,
+        _: &Work,
+        _: &TargetSnapshot,
+        _: Timestamp,
+    ) -> PortResult<Proof> {
         self.record_call("prove");
         Ok(Proof::Absence)
     }
@@ -379,7 +495,10 @@ impl RemediationExecutor for World {
     async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
         self.record_call(&format!("fence all {token}"));
         if self.targets_unavailable.load(Ordering::SeqCst) {
-            return Err(PortError::Unavailable { what: "cluster".into(), why: "away".into() });
+            return Err(PortError::Unavailable {
+                what: "cluster".into(),
+                why: "away".into(),
+            });
         }
         Ok(())
     }
@@ -387,7 +506,10 @@ impl RemediationExecutor for World {
     async fn abandon(&self, _: &Work) -> PortResult<()> {
         self.record_call("abandon");
         if self.targets_unavailable.load(Ordering::SeqCst) {
-            return Err(PortError::Unavailable { what: "forge".into(), why: "away".into() });
+            return Err(PortError::Unavailable {
+                what: "forge".into(),
+                why: "away".into(),
+            });
         }
         Ok(())
     }
@@ -396,7 +518,10 @@ impl RemediationExecutor for World {
 async fn foreign(world: &World, name: &str) -> InMemoryOuterLock {
     let lock = world.locks.client();
     let scope = Scope::Namespace("east".into(), name.into());
-    lock.acquire(&scope, "deploy-17", 1_000_000).await.unwrap().expect("free");
+    lock.acquire(&scope, "deploy-17", 1_000_000)
+        .await
+        .unwrap()
+        .expect("free");
     lock
 }
 
@@ -406,11 +531,26 @@ async fn holds_lock_from_claim_until_resolution() {
     let mut actuator = world.actuator();
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), ["read, locked", "claim, locked", "write, locked", "report, locked"]);
+    assert_eq!(
+        world.calls(),
+        [
+            "read, locked",
+            "claim, locked",
+            "write, locked",
+            "report, locked"
+        ]
+    );
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.locks.holder(&scope()), None, "the ledger says that the claim is resolved");
+    assert_eq!(
+        world.locks.holder(&scope()),
+        None,
+        "the ledger says that the claim is resolved"
+    );
     let intent = world.audit.read(1, 1).await.unwrap().remove(0).entry;
-    assert_eq!(intent.detail["outer_lock"]["fences"]["ns:east/shop"], 1, "{intent:?}");
+    assert_eq!(
+        intent.detail["outer_lock"]["fences"]["ns:east/shop"], 1,
+        "{intent:?}"
+    );
 }
 
 #[tokio::test]
@@ -423,12 +563,36 @@ async fn unavailable_lock_blocks_only_its_permit() {
     for _ in 0..3 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.calls(), ["read, foreign", "claim, foreign", "write, foreign", "report, foreign"], "act-2 went on alone");
-    assert_eq!((world.state("act-1"), world.state("act-2")), (EntryState::Permitted, EntryState::Observing));
-    assert_eq!(world.audited("waits_for_outer_lock").await, 1, "the wait is audited only once");
+    assert_eq!(
+        world.calls(),
+        [
+            "read, foreign",
+            "claim, foreign",
+            "write, foreign",
+            "report, foreign"
+        ],
+        "act-2 went on alone"
+    );
+    assert_eq!(
+        (world.state("act-1"), world.state("act-2")),
+        (EntryState::Permitted, EntryState::Observing)
+    );
+    assert_eq!(
+        world.audited("waits_for_outer_lock").await,
+        1,
+        "the wait is audited only once"
+    );
     lock.release(&scope(), "deploy-17").await.unwrap();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), ["read, locked", "claim, locked", "write, locked", "report, locked"]);
+    assert_eq!(
+        world.calls(),
+        [
+            "read, locked",
+            "claim, locked",
+            "write, locked",
+            "report, locked"
+        ]
+    );
 }
 
 #[tokio::test]
@@ -453,11 +617,18 @@ async fn lock_server_outage_delays_claim() {
     world.locks.set_stopped(true);
     world.permit("act-1", "shop");
     world.permit("act-2", "pay");
-    assert!(matches!(world.step(&mut actuator).await, Err(PortError::Unavailable { .. })));
+    assert!(matches!(
+        world.step(&mut actuator).await,
+        Err(PortError::Unavailable { .. })
+    ));
     assert_eq!(world.calls(), Vec::<String>::new());
     world.locks.set_stopped(false);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!([world.state("act-1"), world.state("act-2")], [EntryState::Observing; 2], "a failed step forgets no permit");
+    assert_eq!(
+        [world.state("act-1"), world.state("act-2")],
+        [EntryState::Observing; 2],
+        "a failed step forgets no permit"
+    );
 }
 
 #[tokio::test]
@@ -467,8 +638,17 @@ async fn withdraws_work_that_target_refuses() {
     world.refuses.store(true, Ordering::SeqCst);
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), ["read, locked", "withdraw (Deployment shop/cart: an autoscaler sets its replicas), unlocked"]);
-    assert_eq!((world.state("act-1"), world.audited("not_claimed").await), (EntryState::Cancelled, 1));
+    assert_eq!(
+        world.calls(),
+        [
+            "read, locked",
+            "withdraw (Deployment shop/cart: an autoscaler sets its replicas), unlocked"
+        ]
+    );
+    assert_eq!(
+        (world.state("act-1"), world.audited("not_claimed").await),
+        (EntryState::Cancelled, 1)
+    );
     world.step(&mut actuator).await.unwrap();
     assert_eq!(world.calls(), Vec::<String>::new());
 }
@@ -493,7 +673,10 @@ async fn retries_claim_only_under_original_lock() {
     world.step(&mut actuator).await.unwrap_err();
     world.pass_ms(TTL_MS * 2 / 3);
     world.step(&mut actuator).await.unwrap_err();
-    assert_eq!(world.calls(), ["read, locked", "claim, locked", "claim, locked"]);
+    assert_eq!(
+        world.calls(),
+        ["read, locked", "claim, locked", "claim, locked"]
+    );
     world.pass_ms(TTL_MS * 2 / 3);
     world.step(&mut actuator).await.unwrap_err();
     assert_eq!(world.calls(), ["claim, locked"], "the steps renew it");
@@ -503,7 +686,11 @@ async fn retries_claim_only_under_original_lock() {
     for _ in 0..3 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.calls(), Vec::<String>::new(), "losing it blocks the claim");
+    assert_eq!(
+        world.calls(),
+        Vec::<String>::new(),
+        "losing it blocks the claim"
+    );
     world.claims(Claims::Confirmed);
     world.set("act-1", EntryState::Expired);
     world.step(&mut actuator).await.unwrap();
@@ -536,12 +723,16 @@ async fn skips_write_that_may_outlast_lock() {
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.calls();
-    // The lock server is down, so renewal fails. The claim is confirmed with less than one write timeout left.
+    // The lock server is down, so renewal fails. The claim is confirmed with less than one write
+    // timeout left.
     world.locks.set_stopped(true);
     world.pass_ms(TTL_MS - WRITE_MS.unsigned_abs() + 1);
     world.claims(Claims::Confirmed);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), ["claim, locked", "prove, locked", "report, locked"]);
+    assert_eq!(
+        world.calls(),
+        ["claim, locked", "prove, locked", "report, locked"]
+    );
 }
 
 #[tokio::test]
@@ -575,11 +766,27 @@ async fn crash_recovery_proves_claim_and_waits_for_lock_ttl() {
     world.claims(Claims::Confirmed);
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), ["prove, locked", "report, locked"], "proving needs no lock: it writes nothing but the fence");
+    assert_eq!(
+        world.calls(),
+        ["prove, locked", "report, locked"],
+        "proving needs no lock: it writes nothing but the fence"
+    );
     world.permit("act-2", "shop");
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), Vec::<String>::new(), "the crashed process's lock also blocks its successor");
+    assert_eq!(
+        world.calls(),
+        Vec::<String>::new(),
+        "the crashed process's lock also blocks its successor"
+    );
     world.pass_ms(TTL_MS);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), ["read, locked", "claim, locked", "write, locked", "report, locked"]);
+    assert_eq!(
+        world.calls(),
+        [
+            "read, locked",
+            "claim, locked",
+            "write, locked",
+            "report, locked"
+        ]
+    );
 }

@@ -1,7 +1,8 @@
 //! Grades an applied action by measurements, without a model (I10).
 //!
-//! The target and its callers are compared with their own state before the action. A deterioration counts against the action only if the
-//! rest of the cluster has not deteriorated too. Each sample gives a yes or a no, and a sequential test decides when there are enough samples.
+//! The target and its callers are compared with their own state before the action. A deterioration
+//! counts against the action only if the rest of the cluster has not deteriorated too. Each sample
+//! gives a yes or a no, and a sequential test decides when there are enough samples.
 
 mod sample;
 mod sequential;
@@ -37,16 +38,18 @@ pub struct Watch {
 const SETTLE_MS: i64 = 15_000;
 /// The approximate minimum time between two samples. It bounds the number of samples in a window.
 const SAMPLE_MS: i64 = 5_000;
-/// The minimum number of samples for the bound of the harm test: those of ten minutes. Otherwise two bad samples in a row would be sufficient
-/// in a short window.
+/// The minimum number of samples for the bound of the harm test: those of ten minutes. Otherwise
+/// two bad samples in a row would be sufficient in a short window.
 const HARM_TEST_SAMPLES_MIN: f64 = 120.0;
-/// The probability that a sample seems worse: by chance without a change, and after a real deterioration.
+/// The probability that a sample seems worse: by chance without a change, and after a real
+/// deterioration.
 const HARM: (f64, f64) = (0.02, 0.6);
 /// The probability that a sample seems healthy: without a recovery, and after one.
 const HEALTHY: (f64, f64) = (0.3, 0.95);
 /// The maximum probability that a watch calls a harmless action harmful.
 const FALSE_HARM: f64 = 0.05;
-/// The bound for a recovery: three healthy samples in a row. If the result is wrong, the incident opens again soon.
+/// The bound for a recovery: three healthy samples in a row. If the result is wrong, the incident
+/// opens again soon.
 const RECOVERY_BOUND: f64 = 3.0;
 /// The bound for a cost saving: six samples without harm.
 const SAVING_BOUND: f64 = 6.5;
@@ -56,7 +59,8 @@ const SAMPLES_MIN: usize = 3;
 const SAMPLES_AT_END: usize = 2;
 /// The action has no effect if this many samples in a row show neither health nor an improvement.
 const SAMPLES_STUCK: usize = 5;
-/// An improvement reduces the failures or the latency below this share of the first of these samples.
+/// An improvement reduces the failures or the latency below this share of the first of these
+/// samples.
 const STUCK_SHARE: f64 = 0.8;
 
 impl Watch {
@@ -68,48 +72,81 @@ impl Watch {
         if let Some(harm) = self.harm_in(&verdicts, window_ms) {
             return Some(harm);
         }
-        let bound = if self.is_saving() { SAVING_BOUND } else { RECOVERY_BOUND };
-        let healthy = PageTest { p_null: HEALTHY.0, p_alternative: HEALTHY.1, bound };
-        let is_healthy = |verdict: &SampleVerdict| verdict.healthy && (verdict.harm.is_none() || verdict.common);
-        if verdicts.last().is_some_and(is_healthy) && healthy.holds(verdicts.iter().map(|w| Some(is_healthy(w)))) {
+        let bound = if self.is_saving() {
+            SAVING_BOUND
+        } else {
+            RECOVERY_BOUND
+        };
+        let healthy = PageTest {
+            p_null: HEALTHY.0,
+            p_alternative: HEALTHY.1,
+            bound,
+        };
+        let is_healthy =
+            |verdict: &SampleVerdict| verdict.healthy && (verdict.harm.is_none() || verdict.common);
+        if verdicts.last().is_some_and(is_healthy)
+            && healthy.holds(verdicts.iter().map(|w| Some(is_healthy(w))))
+        {
             return Some(Outcome::Recovered {
-                why: format!("nothing of it is seen any more after {} looks{}", samples.len(), figures(last)),
+                why: format!(
+                    "nothing of it is seen any more after {} looks{}",
+                    samples.len(),
+                    figures(last)
+                ),
             });
         }
         let targets: Vec<_> = samples.iter().map(|l| &l.target).collect();
         if !self.undo && !self.is_saving() && is_stagnant(&targets, &verdicts) {
             // An early grade leaves more time for another remedy.
-            return Some(Outcome::NoEffect { why: format!("no better from look to look{}", figures(last)) });
+            return Some(Outcome::NoEffect {
+                why: format!("no better from look to look{}", figures(last)),
+            });
         }
         if now.since_ms(self.applied_at) < window_ms {
             return None;
         }
-        let lacks_pods =
-            samples.len() >= SAMPLES_MIN && samples[samples.len() - SAMPLES_AT_END..].iter().all(|sample| self.lost_pods(sample));
+        let lacks_pods = samples.len() >= SAMPLES_MIN
+            && samples[samples.len() - SAMPLES_AT_END..]
+                .iter()
+                .all(|sample| self.lost_pods(sample));
         if lacks_pods && !self.undo {
             // The pods of a rollout have until the end of the window to become ready.
-            return Some(Outcome::Regressed { why: "new pods are not ready, and the old ones were".to_owned() });
+            return Some(Outcome::Regressed {
+                why: "new pods are not ready, and the old ones were".to_owned(),
+            });
         }
         Some(self.final_grade(&verdicts, last, window_ms))
     }
 
-    /// Returns the harm that a cost saving causes after a good grade, until the window ends. Other actions are not undone this late: the
-    /// undo would bring back the fault that they ended, and the harm may come from a new fault.
+    /// Returns the harm that a cost saving causes after a good grade, until the window ends. Other
+    /// actions are not undone this late: the undo would bring back the fault that they ended, and
+    /// the harm may come from a new fault.
     #[must_use]
     pub fn late_harm(&self, window_ms: i64) -> Option<Outcome> {
-        if self.is_saving() { self.harm_in(&self.fresh_samples().1, window_ms) } else { None }
+        if self.is_saving() {
+            self.harm_in(&self.fresh_samples().1, window_ms)
+        } else {
+            None
+        }
     }
 
-    /// Returns the samples that contain new information, each with its judgement. Services report less often than the observer samples, so
-    /// several samples can show the same report. A report counts if the interval that it covers began after the action. A report that arrives
-    /// much sooner than usual after the last one mostly covers the same time again.
+    /// Returns the samples that contain new information, each with its judgement. Services report
+    /// less often than the observer samples, so several samples can show the same report. A report
+    /// counts if the interval that it covers began after the action. A report that arrives much
+    /// sooner than usual after the last one mostly covers the same time again.
     fn fresh_samples(&self) -> (Vec<&Sample>, Vec<SampleVerdict>) {
-        let settled = self.after.iter().filter(|l| l.target.at.since_ms(self.applied_at) >= SETTLE_MS);
+        let settled = self
+            .after
+            .iter()
+            .filter(|l| l.target.at.since_ms(self.applied_at) >= SETTLE_MS);
         let mut last = None;
         let is_new = |(_, verdict): &(&Sample, SampleVerdict)| {
-            let Some((reported, every_ms)) = verdict.report else { return true };
+            let Some((reported, every_ms)) = verdict.report else {
+                return true;
+            };
             let is_after = reported.since_ms(self.applied_at) >= SETTLE_MS.max(2 * every_ms);
-            let is_next = is_after && last.is_none_or(|last| reported.since_ms(last) >= (every_ms * 4 / 5).max(1));
+            let is_next = is_after
+                && last.is_none_or(|last| reported.since_ms(last) >= (every_ms * 4 / 5).max(1));
             if is_next {
                 last = Some(reported);
             }
@@ -117,68 +154,148 @@ impl Watch {
         };
         let read = |sample| {
             let verdict = sample::evaluate(self.kind, &self.symptoms, &self.before, sample);
-            (sample, SampleVerdict { healthy: verdict.healthy && !self.lost_pods(sample), ..verdict })
+            (
+                sample,
+                SampleVerdict {
+                    healthy: verdict.healthy && !self.lost_pods(sample),
+                    ..verdict
+                },
+            )
         };
         settled.map(read).filter(is_new).unzip()
     }
 
-    /// Returns whether pods are missing or not ready although all pods were ready before the action. Applies only to actions that replace
-    /// pods.
+    /// Returns whether pods are missing or not ready although all pods were ready before the
+    /// action. Applies only to actions that replace pods.
     fn lost_pods(&self, sample: &Sample) -> bool {
         let replaces = matches!(
             self.kind,
-            RemediationKind::RolloutRestart | RemediationKind::Rollback | RemediationKind::SetMemoryLimit | RemediationKind::SetResources
+            RemediationKind::RolloutRestart
+                | RemediationKind::Rollback
+                | RemediationKind::SetMemoryLimit
+                | RemediationKind::SetResources
         );
         replaces && self.before.lacks_pods == Some(false) && sample.lacks_pods == Some(true)
     }
 
     fn harm_in(&self, verdicts: &[SampleVerdict], window_ms: i64) -> Option<Outcome> {
-        let harm = PageTest::over(((window_ms / SAMPLE_MS) as f64).max(HARM_TEST_SAMPLES_MIN), FALSE_HARM, HARM.0, HARM.1);
+        let harm = PageTest::over(
+            ((window_ms / SAMPLE_MS) as f64).max(HARM_TEST_SAMPLES_MIN),
+            FALSE_HARM,
+            HARM.0,
+            HARM.1,
+        );
         // The newest sample must show harm, because harm that has ended needs no undo.
-        let Some(SampleVerdict { harm: Some(why), common: false, .. }) = verdicts.last() else { return None };
-        let holds = harm.holds(verdicts.iter().map(|w| if w.common && w.harm.is_some() { None } else { Some(w.harm.is_some()) }));
+        let Some(SampleVerdict {
+            harm: Some(why),
+            common: false,
+            ..
+        }) = verdicts.last()
+        else {
+            return None;
+        };
+        let holds = harm.holds(verdicts.iter().map(|w| {
+            if w.common && w.harm.is_some() {
+                None
+            } else {
+                Some(w.harm.is_some())
+            }
+        }));
         let why = why.clone();
         // An undo is never undone, so a person must check the result.
-        holds.then_some(if self.undo { Outcome::Inconclusive { why } } else { Outcome::Regressed { why } })
+        holds.then_some(if self.undo {
+            Outcome::Inconclusive { why }
+        } else {
+            Outcome::Regressed { why }
+        })
     }
 
-    fn final_grade(&self, verdicts: &[SampleVerdict], last: Option<&Health>, window_ms: i64) -> Outcome {
-        let samples = if self.is_saving() { 2 * SAMPLES_MIN } else { SAMPLES_MIN };
+    fn final_grade(
+        &self,
+        verdicts: &[SampleVerdict],
+        last: Option<&Health>,
+        window_ms: i64,
+    ) -> Outcome {
+        let samples = if self.is_saving() {
+            2 * SAMPLES_MIN
+        } else {
+            SAMPLES_MIN
+        };
         let end = &verdicts[verdicts.len().saturating_sub(SAMPLES_AT_END)..];
         if verdicts.len() < samples {
-            Outcome::Inconclusive { why: format!("only {} looks in {} s: too little telemetry to grade", verdicts.len(), window_ms / 1000) }
+            Outcome::Inconclusive {
+                why: format!(
+                    "only {} looks in {} s: too little telemetry to grade",
+                    verdicts.len(),
+                    window_ms / 1000
+                ),
+            }
         } else if end.iter().all(|w| w.healthy) {
-            Outcome::Recovered { why: format!("well at the end of the window{}", figures(last)) }
+            Outcome::Recovered {
+                why: format!("well at the end of the window{}", figures(last)),
+            }
         } else if end.iter().all(|w| w.common) {
             Outcome::Inconclusive {
-                why: format!("the rest of the cluster is worse as well: nobody can tell what the act did{}", figures(last)),
+                why: format!(
+                    "the rest of the cluster is worse as well: nobody can tell what the act did{}",
+                    figures(last)
+                ),
             }
         } else {
             let active = last.map_or(&[][..], |h| &h.active);
-            Outcome::NoEffect { why: format!("still {active:?} after {} s{}", window_ms / 1000, figures(last)) }
+            Outcome::NoEffect {
+                why: format!(
+                    "still {active:?} after {} s{}",
+                    window_ms / 1000,
+                    figures(last)
+                ),
+            }
         }
     }
 
-    /// Returns whether the action only saves costs. Nothing was wrong before it, so "healthy" means "no harm".
+    /// Returns whether the action only saves costs. Nothing was wrong before it, so "healthy" means
+    /// "no harm".
     fn is_saving(&self) -> bool {
-        self.symptoms.iter().any(|s| matches!(s, Symptom::OverRequested | Symptom::Idle))
+        self.symptoms
+            .iter()
+            .any(|s| matches!(s, Symptom::OverRequested | Symptom::Idle))
     }
 }
 
-/// Returns whether requests fail or are slow without an improvement, and none of the last samples was healthy.
+/// Returns whether requests fail or are slow without an improvement, and none of the last samples
+/// was healthy.
 fn is_stagnant(targets: &[&Health], verdicts: &[SampleVerdict]) -> bool {
-    let Some(from) = targets.len().checked_sub(SAMPLES_STUCK) else { return false };
-    let (Some(first), Some(last)) = (targets[from..].first(), targets.last()) else { return false };
+    let Some(from) = targets.len().checked_sub(SAMPLES_STUCK) else {
+        return false;
+    };
+    let (Some(first), Some(last)) = (targets[from..].first(), targets.last()) else {
+        return false;
+    };
     let failing = last.error_ratio.is_some_and(|now| now > ERRORS_WORSE);
-    let better = |then: Option<f64>, now: Option<f64>| then.zip(now).is_some_and(|(then, now)| now < then * STUCK_SHARE);
-    let fewer = first.error_ratio.is_some_and(|then| then > ERRORS_WORSE) && better(first.error_ratio, last.error_ratio);
+    let better = |then: Option<f64>, now: Option<f64>| {
+        then.zip(now)
+            .is_some_and(|(then, now)| now < then * STUCK_SHARE)
+    };
+    let fewer = first.error_ratio.is_some_and(|then| then > ERRORS_WORSE)
+        && better(first.error_ratio, last.error_ratio);
     let faster = !first.has_normal_latency() && better(first.p95_s, last.p95_s);
-    (failing || !last.has_normal_latency()) && !fewer && !faster && verdicts[from..].iter().all(|w| !w.healthy && !w.common)
+    (failing || !last.has_normal_latency())
+        && !fewer
+        && !faster
+        && verdicts[from..].iter().all(|w| !w.healthy && !w.common)
 }
 
 fn figures(health: Option<&Health>) -> String {
-    let Some(health) = health else { return String::new() };
-    let latency = health.p95_s.map(|s| format!("; p95 {:.0} ms", s * 1000.0)).unwrap_or_default();
-    let errors = health.error_ratio.map(|r| format!(", {:.1} % of requests fail", r * 100.0)).unwrap_or_default();
+    let Some(health) = health else {
+        return String::new();
+    };
+    let latency = health
+        .p95_s
+        .map(|s| format!("; p95 {:.0} ms", s * 1000.0))
+        .unwrap_or_default();
+    let errors = health
+        .error_ratio
+        .map(|r| format!(", {:.1} % of requests fail", r * 100.0))
+        .unwrap_or_default();
     format!("{latency}{errors}")
 }

@@ -21,8 +21,8 @@ pub struct Health {
     pub error_ratio: Option<f64>,
     /// The baseline of `error_ratio`.
     pub error_ratio_usual: Option<f64>,
-    /// The time of the report that these figures come from, and the usual time between two reports in ms; `None` if the service reports
-    /// nothing.
+    /// The time of the report that these figures come from, and the usual time between two reports
+    /// in ms; `None` if the service reports nothing.
     pub reported: Option<(Timestamp, i64)>,
 }
 
@@ -32,9 +32,11 @@ pub struct Sample {
     pub target: Health,
     /// The callers of the target, because harm of the action appears there too.
     pub callers: BTreeMap<ServiceId, Health>,
-    /// Unrelated services without an action of their own. The action did not cause problems that they have too.
+    /// Unrelated services without an action of their own. The action did not cause problems that
+    /// they have too.
     pub peers: BTreeMap<ServiceId, Health>,
-    /// Whether a pod of the service is missing or not ready; `None` if the cluster's facts do not contain the service.
+    /// Whether a pod of the service is missing or not ready; `None` if the cluster's facts do not
+    /// contain the service.
     pub lacks_pods: Option<bool>,
 }
 
@@ -51,37 +53,55 @@ const LATENCY_FLOOR_S: f64 = 0.05;
 /// The minimum number of peers for a statement about the whole cluster.
 const PEERS_MIN: usize = 3;
 
-/// A service counts as silent after this many report intervals without a report, but not before `SILENT_MS`.
+/// A service counts as silent after this many report intervals without a report, but not before
+/// `SILENT_MS`.
 const SILENT_REPORTS: i64 = 3;
 const SILENT_MS: i64 = 20_000;
 
 impl Health {
-    /// Returns whether the service still sends reports. The age of a sample is then the age of the last report.
+    /// Returns whether the service still sends reports. The age of a sample is then the age of the
+    /// last report.
     pub(super) fn reports(&self) -> bool {
-        self.reported.is_some_and(|(last, every_ms)| self.at.since_ms(last) <= SILENT_MS.max(SILENT_REPORTS * every_ms))
+        self.reported.is_some_and(|(last, every_ms)| {
+            self.at.since_ms(last) <= SILENT_MS.max(SILENT_REPORTS * every_ms)
+        })
     }
 
     /// Returns whether the latency is normal or unknown.
     pub(super) fn has_normal_latency(&self) -> bool {
-        within(self.p95_s, self.p95_usual_s, |now, usual| now <= usual * LATENCY_USUAL + LATENCY_FLOOR_S)
+        within(self.p95_s, self.p95_usual_s, |now, usual| {
+            now <= usual * LATENCY_USUAL + LATENCY_FLOOR_S
+        })
     }
 
     /// Returns whether the error ratio is normal or unknown.
     pub(super) fn has_normal_errors(&self) -> bool {
-        within(self.error_ratio, self.error_ratio_usual, |now, usual| now <= usual + ERRORS_USUAL)
+        within(self.error_ratio, self.error_ratio_usual, |now, usual| {
+            now <= usual + ERRORS_USUAL
+        })
     }
 
     /// Describes how the service is worse than before, or returns `None` if it is not.
     fn worse_than(&self, before: &Self) -> Option<String> {
-        if let (Some(now), Some(before)) = (self.error_ratio, before.error_ratio.or(self.error_ratio_usual))
-            && now > before + ERRORS_WORSE
+        if let (Some(now), Some(before)) = (
+            self.error_ratio,
+            before.error_ratio.or(self.error_ratio_usual),
+        ) && now > before + ERRORS_WORSE
         {
-            return Some(format!("{:.1} % of requests fail, {:.1} % did before the act", now * 100.0, before * 100.0));
+            return Some(format!(
+                "{:.1} % of requests fail, {:.1} % did before the act",
+                now * 100.0,
+                before * 100.0
+            ));
         }
         if let (Some(now), Some(before)) = (self.p95_s, before.p95_s.or(self.p95_usual_s))
             && now > before * LATENCY_WORSE + LATENCY_FLOOR_S
         {
-            return Some(format!("p95 is {:.0} ms, it was {:.0} ms before the act", now * 1000.0, before * 1000.0));
+            return Some(format!(
+                "p95 is {:.0} ms, it was {:.0} ms before the act",
+                now * 1000.0,
+                before * 1000.0
+            ));
         }
         None
     }
@@ -99,49 +119,88 @@ pub(super) struct SampleVerdict {
     pub report: Option<(Timestamp, i64)>,
 }
 
-/// Compares a sample with the one before the action. The figures of a quarantined workload are ignored, because the action cuts it off on
-/// purpose.
-pub(super) fn evaluate(kind: RemediationKind, symptoms: &[Symptom], before: &Sample, now: &Sample) -> SampleVerdict {
+/// Compares a sample with the one before the action. The figures of a quarantined workload are
+/// ignored, because the action cuts it off on purpose.
+pub(super) fn evaluate(
+    kind: RemediationKind,
+    symptoms: &[Symptom],
+    before: &Sample,
+    now: &Sample,
+) -> SampleVerdict {
     if kind == RemediationKind::Quarantine {
-        return SampleVerdict { healthy: !now.target.active.contains(&Symptom::SecurityFinding), ..SampleVerdict::default() };
+        return SampleVerdict {
+            healthy: !now.target.active.contains(&Symptom::SecurityFinding),
+            ..SampleVerdict::default()
+        };
     }
     let counts = |s: &Symptom| has_impact(*s) || (is_risk(*s) && symptoms.contains(s));
-    let healthy = !now.target.active.iter().any(counts) && now.target.has_normal_latency() && now.target.has_normal_errors();
+    let healthy = !now.target.active.iter().any(counts)
+        && now.target.has_normal_latency()
+        && now.target.has_normal_errors();
     let happened = new_symptom(symptoms, before, now).map(|why| (why, None));
-    let harm =
-        happened.or_else(|| Some((now.target.worse_than(&before.target)?, now.target.reported))).or_else(|| caller_harmed(before, now));
-    let (harm, report) = harm.map_or((None, now.target.reported), |(why, report)| (Some(why), report));
-    SampleVerdict { healthy, harm, common: is_common(before, now), report: report.filter(|_| before.target.reports()) }
+    let harm = happened
+        .or_else(|| Some((now.target.worse_than(&before.target)?, now.target.reported)))
+        .or_else(|| caller_harmed(before, now));
+    let (harm, report) = harm.map_or((None, now.target.reported), |(why, report)| {
+        (Some(why), report)
+    });
+    SampleVerdict {
+        healthy,
+        harm,
+        common: is_common(before, now),
+        report: report.filter(|_| before.target.reports()),
+    }
 }
 
 fn new_symptom(symptoms: &[Symptom], before: &Sample, now: &Sample) -> Option<String> {
     let new = now.target.active.iter().find(|s| {
-        matches!(s, Symptom::CrashLoop | Symptom::OomKilled | Symptom::ReplicasUnavailable)
-            && !before.target.active.contains(s)
+        matches!(
+            s,
+            Symptom::CrashLoop | Symptom::OomKilled | Symptom::ReplicasUnavailable
+        ) && !before.target.active.contains(s)
             && !symptoms.contains(s)
     })?;
     Some(format!("{new:?} was not there before the act"))
 }
 
-/// Finds a caller that was healthy before the action and is worse now, and returns the reason with the caller's report. A caller that was
-/// unhealthy before proves nothing about the action.
+/// Finds a caller that was healthy before the action and is worse now, and returns the reason with
+/// the caller's report. A caller that was unhealthy before proves nothing about the action.
 fn caller_harmed(before: &Sample, now: &Sample) -> Option<(String, Option<(Timestamp, i64)>)> {
     now.callers.iter().find_map(|(service, health)| {
-        let then = before.callers.get(service).filter(|then| then.has_normal_latency() && then.has_normal_errors())?;
-        health.worse_than(then).map(|why| (format!("at its caller {service}: {why}"), health.reported))
+        let then = before
+            .callers
+            .get(service)
+            .filter(|then| then.has_normal_latency() && then.has_normal_errors())?;
+        health
+            .worse_than(then)
+            .map(|why| (format!("at its caller {service}: {why}"), health.reported))
     })
 }
 
 /// Returns whether at least half of the peers are worse too.
 fn is_common(before: &Sample, now: &Sample) -> bool {
-    let compared: Vec<_> = now.peers.iter().filter_map(|(service, health)| Some((health, before.peers.get(service)?))).collect();
-    let worse = compared.iter().filter(|(health, then)| health.worse_than(then).is_some()).count();
+    let compared: Vec<_> = now
+        .peers
+        .iter()
+        .filter_map(|(service, health)| Some((health, before.peers.get(service)?)))
+        .collect();
+    let worse = compared
+        .iter()
+        .filter(|(health, then)| health.worse_than(then).is_some())
+        .count();
     compared.len() >= PEERS_MIN && worse * 2 >= compared.len()
 }
 
-/// Returns whether a symptom is a risk without an effect on users yet. Traffic, CPU and memory usage vary too much to grade an action.
+/// Returns whether a symptom is a risk without an effect on users yet. Traffic, CPU and memory
+/// usage vary too much to grade an action.
 const fn is_risk(symptom: Symptom) -> bool {
-    matches!(symptom, Symptom::DiskFilling | Symptom::CertificateExpiring | Symptom::SecurityFinding | Symptom::FailedScheduling)
+    matches!(
+        symptom,
+        Symptom::DiskFilling
+            | Symptom::CertificateExpiring
+            | Symptom::SecurityFinding
+            | Symptom::FailedScheduling
+    )
 }
 
 fn within(now: Option<f64>, usual: Option<f64>, holds: impl Fn(f64, f64) -> bool) -> bool {

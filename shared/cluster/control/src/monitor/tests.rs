@@ -16,7 +16,10 @@ fn health(at_s: i64, p95_s: f64, error_ratio: f64, active: &[Symptom]) -> Health
 }
 
 fn alone(target: Health) -> Sample {
-    Sample { target, ..Sample::default() }
+    Sample {
+        target,
+        ..Sample::default()
+    }
 }
 
 fn watch(after: Vec<Sample>) -> Watch {
@@ -25,13 +28,20 @@ fn watch(after: Vec<Sample>) -> Watch {
         undo: false,
         symptoms: vec![Symptom::LatencyHigh, Symptom::ErrorRateHigh],
         applied_at: Timestamp(0),
-        before: alone(health(0, 0.5, 0.2, &[Symptom::LatencyHigh, Symptom::ErrorRateHigh])),
+        before: alone(health(
+            0,
+            0.5,
+            0.2,
+            &[Symptom::LatencyHigh, Symptom::ErrorRateHigh],
+        )),
         after,
     }
 }
 
 fn grade_of(watch: &Watch, now_s: i64) -> Option<&'static str> {
-    watch.grade(Timestamp(now_s * 1000), 60_000).map(|o| o.as_str())
+    watch
+        .grade(Timestamp(now_s * 1000), 60_000)
+        .map(|o| o.as_str())
 }
 
 fn grade(after: Vec<Health>, now_s: i64) -> Option<&'static str> {
@@ -42,38 +52,70 @@ fn grade(after: Vec<Health>, now_s: i64) -> Option<&'static str> {
 fn three_healthy_samples_mean_recovery() {
     let good = |at| health(at, 0.1, 0.0, &[]);
     assert_eq!(grade(vec![good(5), good(10), good(15), good(20)], 20), None);
-    assert_eq!(grade(vec![good(15), good(20), good(25)], 25), Some("recovered"));
+    assert_eq!(
+        grade(vec![good(15), good(20), good(25)], 25),
+        Some("recovered")
+    );
 }
 
 #[test]
 fn three_worse_samples_mean_regression() {
     let worse = |at| health(at, 0.5, 0.4, &[Symptom::ErrorRateHigh]);
     assert_eq!(grade(vec![worse(15), worse(20)], 20), None);
-    assert_eq!(grade(vec![worse(15), worse(20), worse(25)], 25), Some("regressed"));
+    assert_eq!(
+        grade(vec![worse(15), worse(20), worse(25)], 25),
+        Some("regressed")
+    );
     let good = health(25, 0.1, 0.0, &[]);
-    assert_eq!(grade(vec![worse(15), worse(20), good, worse(30)], 30), Some("regressed"));
+    assert_eq!(
+        grade(vec![worse(15), worse(20), good, worse(30)], 30),
+        Some("regressed")
+    );
 }
 
 #[test]
 fn transient_harm_is_not_undone() {
     let worse = |at| health(at, 0.5, 0.4, &[Symptom::ErrorRateHigh]);
-    let samples = vec![worse(15), worse(20), health(25, 0.1, 0.0, &[]), health(30, 0.1, 0.0, &[]), health(35, 0.1, 0.0, &[])];
+    let samples = vec![
+        worse(15),
+        worse(20),
+        health(25, 0.1, 0.0, &[]),
+        health(30, 0.1, 0.0, &[]),
+        health(35, 0.1, 0.0, &[]),
+    ];
     assert_eq!(grade(samples, 35), Some("recovered"));
 }
 
 #[test]
 fn newly_unready_pods_mean_regression() {
     let lacks = |before: Option<bool>, now: Option<bool>, now_s: i64| {
-        let samples = (3..=now_s / 5).map(|i| Sample { lacks_pods: now, ..alone(health(i * 5, 0.1, 0.0, &[])) }).collect();
+        let samples = (3..=now_s / 5)
+            .map(|i| Sample {
+                lacks_pods: now,
+                ..alone(health(i * 5, 0.1, 0.0, &[]))
+            })
+            .collect();
         let mut watch = watch(samples);
         watch.before.lacks_pods = before;
         grade_of(&watch, now_s)
     };
-    assert_eq!(lacks(Some(false), Some(true), 40), None, "a rollout may be slow");
+    assert_eq!(
+        lacks(Some(false), Some(true), 40),
+        None,
+        "a rollout may be slow"
+    );
     assert_eq!(lacks(Some(false), Some(true), 60), Some("regressed"));
     assert_eq!(lacks(Some(false), Some(false), 40), Some("recovered"));
-    for (before, now) in [(Some(true), Some(true)), (None, Some(true)), (Some(false), None)] {
-        assert_eq!(lacks(before, now, 60), Some("recovered"), "{before:?}, {now:?}: nothing shows that the act did it");
+    for (before, now) in [
+        (Some(true), Some(true)),
+        (None, Some(true)),
+        (Some(false), None),
+    ] {
+        assert_eq!(
+            lacks(before, now, 60),
+            Some("recovered"),
+            "{before:?}, {now:?}: nothing shows that the act did it"
+        );
     }
 }
 
@@ -82,13 +124,30 @@ fn harm_of_a_saving_is_still_found_after_a_good_grade() {
     let good = |at| health(at, 0.1, 0.0, &[]);
     let worse = |at| health(at, 0.9, 0.6, &[Symptom::ErrorRateHigh]);
     let late = |symptom: Symptom, samples: Vec<Health>| {
-        let act = Watch { symptoms: vec![symptom], ..watch(samples.into_iter().map(alone).collect()) };
+        let act = Watch {
+            symptoms: vec![symptom],
+            ..watch(samples.into_iter().map(alone).collect())
+        };
         act.late_harm(60_000).map(|o| o.as_str())
     };
-    let samples = vec![good(15), good(20), good(25), worse(30), worse(35), worse(40)];
+    let samples = vec![
+        good(15),
+        good(20),
+        good(25),
+        worse(30),
+        worse(35),
+        worse(40),
+    ];
     assert_eq!(late(Symptom::OverRequested, samples[..5].to_vec()), None);
-    assert_eq!(late(Symptom::OverRequested, samples.clone()), Some("regressed"));
-    assert_eq!(late(Symptom::ErrorRateHigh, samples), None, "it may be another fault, and the undo would bring back the first");
+    assert_eq!(
+        late(Symptom::OverRequested, samples.clone()),
+        Some("regressed")
+    );
+    assert_eq!(
+        late(Symptom::ErrorRateHigh, samples),
+        None,
+        "it may be another fault, and the undo would bring back the first"
+    );
 }
 
 #[test]
@@ -96,15 +155,34 @@ fn unchanged_health_means_no_effect() {
     let same = |at| health(at, 0.5, 0.2, &[Symptom::ErrorRateHigh]);
     let samples: Vec<_> = (3..12).map(|i| same(i * 5)).collect();
     assert_eq!(grade(samples[..4].to_vec(), 20), None, "four looks");
-    assert_eq!(grade(samples, 59), Some("no_effect"), "the failures do not fall");
+    assert_eq!(
+        grade(samples, 59),
+        Some("no_effect"),
+        "the failures do not fall"
+    );
     // The error ratio is falling, so the service may still recover.
-    let falling = |i: i64| health(i * 5, 0.5, 0.2 - 0.015 * i as f64, &[Symptom::ErrorRateHigh]);
+    let falling = |i: i64| {
+        health(
+            i * 5,
+            0.5,
+            0.2 - 0.015 * i as f64,
+            &[Symptom::ErrorRateHigh],
+        )
+    };
     assert_eq!(grade((3..10).map(falling).collect(), 50), None);
     let slow = |i: i64| health(i * 5, 0.5, 0.0, &[Symptom::LatencyHigh]);
     assert_eq!(grade((3..7).map(slow).collect(), 34), None);
-    assert_eq!(grade((3..8).map(slow).collect(), 39), Some("no_effect"), "as slow as ever");
+    assert_eq!(
+        grade((3..8).map(slow).collect(), 39),
+        Some("no_effect"),
+        "as slow as ever"
+    );
     let faster = |i: i64| health(i * 5, 0.5 - 0.025 * i as f64, 0.0, &[Symptom::LatencyHigh]);
-    assert_eq!(grade((3..8).map(faster).collect(), 39), None, "latency is improving");
+    assert_eq!(
+        grade((3..8).map(faster).collect(), 39),
+        None,
+        "latency is improving"
+    );
     // A service with a symptom but normal latency and errors is watched for the whole window.
     let seen = |i: i64| health(i * 5, 0.1, 0.0, &[Symptom::LatencyHigh]);
     assert_eq!(grade((3..12).map(seen).collect(), 59), None);
@@ -114,7 +192,11 @@ fn unchanged_health_means_no_effect() {
 
 #[test]
 fn a_quarantined_workload_is_not_graded_by_its_traffic() {
-    let mut watch = watch((3..6).map(|i| alone(health(i * 5, 9.0, 1.0, &[Symptom::ErrorRateHigh]))).collect());
+    let mut watch = watch(
+        (3..6)
+            .map(|i| alone(health(i * 5, 9.0, 1.0, &[Symptom::ErrorRateHigh])))
+            .collect(),
+    );
     watch.kind = RemediationKind::Quarantine;
     watch.symptoms = vec![Symptom::SecurityFinding];
     assert_eq!(grade_of(&watch, 30), Some("recovered"));
@@ -126,59 +208,108 @@ fn service(name: &str) -> ServiceId {
 
 fn with_peers(mut sample: Sample, p95_s: f64, count: usize) -> Sample {
     let at_s = sample.target.at.0 / 1000;
-    sample.peers = (0..count).map(|n| (service(&format!("peer-{n}")), health(at_s, p95_s, 0.0, &[]))).collect();
+    sample.peers = (0..count)
+        .map(|n| (service(&format!("peer-{n}")), health(at_s, p95_s, 0.0, &[])))
+        .collect();
     sample
 }
 
 #[test]
 fn cluster_wide_harm_is_not_blamed_on_action() {
     let worse = |at| alone(health(at, 2.0, 0.4, &[Symptom::ErrorRateHigh]));
-    for (peers_p95_s, count, expected) in [(0.1, 4, Some("regressed")), (3.0, 4, None), (3.0, 2, Some("regressed"))] {
-        let mut watch = watch((3..8).map(|i| with_peers(worse(i * 5), peers_p95_s, count)).collect());
+    for (peers_p95_s, count, expected) in [
+        (0.1, 4, Some("regressed")),
+        (3.0, 4, None),
+        (3.0, 2, Some("regressed")),
+    ] {
+        let mut watch = watch(
+            (3..8)
+                .map(|i| with_peers(worse(i * 5), peers_p95_s, count))
+                .collect(),
+        );
         watch.before = with_peers(watch.before, 0.1, count);
-        assert_eq!(grade_of(&watch, 40), expected, "{count} peers at {peers_p95_s} s");
+        assert_eq!(
+            grade_of(&watch, 40),
+            expected,
+            "{count} peers at {peers_p95_s} s"
+        );
     }
     let mut watch = watch((3..12).map(|i| with_peers(worse(i * 5), 3.0, 4)).collect());
     watch.before = with_peers(watch.before, 0.1, 4);
-    assert_eq!(grade_of(&watch, 60), Some("inconclusive"), "the effect cannot be isolated");
+    assert_eq!(
+        grade_of(&watch, 60),
+        Some("inconclusive"),
+        "the effect cannot be isolated"
+    );
 }
 
 #[test]
 fn harm_to_healthy_caller_means_regression() {
     let caller = |sample: Sample, error_ratio| {
         let at_s = sample.target.at.0 / 1000;
-        Sample { callers: [(service("frontend"), health(at_s, 0.1, error_ratio, &[]))].into(), ..sample }
+        Sample {
+            callers: [(service("frontend"), health(at_s, 0.1, error_ratio, &[]))].into(),
+            ..sample
+        }
     };
     let target_well = |at| alone(health(at, 0.1, 0.0, &[]));
-    let after = |error_ratio| (3..6).map(|i| caller(target_well(i * 5), error_ratio)).collect::<Vec<_>>();
+    let after = |error_ratio| {
+        (3..6)
+            .map(|i| caller(target_well(i * 5), error_ratio))
+            .collect::<Vec<_>>()
+    };
     let mut watch = watch(after(0.3));
     watch.before = caller(watch.before, 0.0);
     let graded = watch.grade(Timestamp(25_000), 60_000);
-    assert!(matches!(&graded, Some(Outcome::Regressed { why }) if why.contains("frontend")), "{graded:?}");
+    assert!(
+        matches!(&graded, Some(Outcome::Regressed { why }) if why.contains("frontend")),
+        "{graded:?}"
+    );
     watch.before = caller(watch.before, 0.3);
-    assert_eq!(grade_of(&watch, 25), Some("recovered"), "it failed as much before");
+    assert_eq!(
+        grade_of(&watch, 25),
+        Some("recovered"),
+        "it failed as much before"
+    );
 }
 
 #[test]
 fn a_saving_is_watched_for_longer() {
     let good = |i: i64| alone(health(i * 5, 0.1, 0.0, &[]));
-    let saving =
-        |samples: i64| Watch { symptoms: vec![Symptom::OverRequested], before: good(0), ..watch((3..3 + samples).map(good).collect()) };
+    let saving = |samples: i64| Watch {
+        symptoms: vec![Symptom::OverRequested],
+        before: good(0),
+        ..watch((3..3 + samples).map(good).collect())
+    };
     assert_eq!(grade_of(&saving(5), 40), None);
     assert_eq!(grade_of(&saving(6), 45), Some("recovered"));
 }
 
-/// Grades an action on a service that reports every `every_s` seconds, in a window of ten minutes. `after` returns whether the report of a
-/// given second is healthy. Returns the second of the grade, and the grade.
+/// Grades an action on a service that reports every `every_s` seconds, in a window of ten minutes.
+/// `after` returns whether the report of a given second is healthy. Returns the second of the
+/// grade, and the grade.
 fn graded_after_s(every_s: i64, before_s: i64, after: impl Fn(i64) -> bool) -> (i64, &'static str) {
     let sample = |at_s: i64| {
         let reported_s = at_s - (at_s - before_s).rem_euclid(every_s);
-        let (p95_s, errors, active) =
-            if reported_s > 0 && after(reported_s) { (0.1, 0.0, vec![]) } else { (0.9, 0.5, vec![Symptom::LatencyHigh]) };
+        let (p95_s, errors, active) = if reported_s > 0 && after(reported_s) {
+            (0.1, 0.0, vec![])
+        } else {
+            (0.9, 0.5, vec![Symptom::LatencyHigh])
+        };
         let reported = Some((Timestamp(reported_s * 1000), every_s * 1000));
-        alone(Health { reported, ..health(at_s, p95_s, errors, &active) })
+        alone(Health {
+            reported,
+            ..health(at_s, p95_s, errors, &active)
+        })
     };
-    let mut watch = Watch { before: alone(Health { p95_s: Some(0.5), error_ratio: Some(0.2), ..sample(0).target }), ..watch(Vec::new()) };
+    let mut watch = Watch {
+        before: alone(Health {
+            p95_s: Some(0.5),
+            error_ratio: Some(0.2),
+            ..sample(0).target
+        }),
+        ..watch(Vec::new())
+    };
     for at_s in (5..=600).step_by(5) {
         watch.after.push(sample(at_s));
         if let Some(outcome) = watch.grade(Timestamp(at_s * 1000), 600_000) {
@@ -192,21 +323,46 @@ fn graded_after_s(every_s: i64, before_s: i64, after: impl Fn(i64) -> bool) -> (
 fn counts_each_report_once() {
     // Reports that cover any time before the action do not count.
     assert_eq!(graded_after_s(5, 0, |_| true), (25, "recovered"));
-    assert_eq!(graded_after_s(60, -20, |_| true), (280, "recovered"), "the reports of 160, 220 and 280 s");
+    assert_eq!(
+        graded_after_s(60, -20, |_| true),
+        (280, "recovered"),
+        "the reports of 160, 220 and 280 s"
+    );
     assert_eq!(graded_after_s(60, -20, |_| false), (280, "regressed"));
-    assert_eq!(graded_after_s(60, -20, |at_s| at_s > 160), (340, "recovered"), "one bad report is no harm");
-    assert_eq!(graded_after_s(300, -20, |_| true), (600, "inconclusive"), "one report is too little");
+    assert_eq!(
+        graded_after_s(60, -20, |at_s| at_s > 160),
+        (340, "recovered"),
+        "one bad report is no harm"
+    );
+    assert_eq!(
+        graded_after_s(300, -20, |_| true),
+        (600, "inconclusive"),
+        "one report is too little"
+    );
 }
 
 #[test]
 fn missing_reports_are_inconclusive() {
-    let silent = |at_s| alone(Health { reported: Some((Timestamp(-5_000), 5_000)), ..health(at_s, 0.1, 0.0, &[]) });
+    let silent = |at_s| {
+        alone(Health {
+            reported: Some((Timestamp(-5_000), 5_000)),
+            ..health(at_s, 0.1, 0.0, &[])
+        })
+    };
     let mut watch = watch((1..13).map(|i| silent(i * 5)).collect());
-    watch.before = alone(Health { reported: Some((Timestamp(-5_000), 5_000)), ..watch.before.target });
+    watch.before = alone(Health {
+        reported: Some((Timestamp(-5_000), 5_000)),
+        ..watch.before.target
+    });
     assert_eq!(grade_of(&watch, 59), None);
     assert_eq!(grade_of(&watch, 60), Some("inconclusive"));
     // New symptoms count even if the service sends no reports.
-    let looping = |at_s| alone(Health { active: vec![Symptom::CrashLoop], ..silent(at_s).target });
+    let looping = |at_s| {
+        alone(Health {
+            active: vec![Symptom::CrashLoop],
+            ..silent(at_s).target
+        })
+    };
     watch.after = (3..6).map(|i| looping(i * 5)).collect();
     assert_eq!(grade_of(&watch, 25), Some("regressed"));
 }

@@ -1,4 +1,5 @@
-//! Distinguishes problems that predate Picket's first scan of a cluster from later ones. Only later ones cause pages.
+//! Distinguishes problems that predate Picket's first scan of a cluster from later ones. Only later
+//! ones cause pages.
 
 use super::json;
 use picket_core::cluster_problem::ClusterProblem;
@@ -22,9 +23,10 @@ pub(super) struct FirstScan {
 }
 
 impl FirstScan {
-    /// Decides for each new problem whether it began before Picket's first scan. `earlier` returns the decision of an earlier observer if
-    /// that observer left an incident open for the workload. `oldest` is the time of the oldest incident on the bus, which is used if the
-    /// bus has no time of the first scan.
+    /// Decides for each new problem whether it began before Picket's first scan. `earlier` returns
+    /// the decision of an earlier observer if that observer left an incident open for the workload.
+    /// `oldest` is the time of the oldest incident on the bus, which is used if the bus has no time
+    /// of the first scan.
     pub async fn update<B: Bus>(
         &mut self,
         bus: &B,
@@ -39,13 +41,22 @@ impl FirstScan {
         let at = match self.at {
             Some(at) => at,
             None => {
-                let known = bus.latest(&topic, 0).await?.into_iter().find(|value| value.topic == topic);
-                let known = known.and_then(|value| serde_json::from_slice(&value.value).ok()).or(oldest);
+                let known = bus
+                    .latest(&topic, 0)
+                    .await?
+                    .into_iter()
+                    .find(|value| value.topic == topic);
+                let known = known
+                    .and_then(|value| serde_json::from_slice(&value.value).ok())
+                    .or(oldest);
                 is_first = known.is_none();
                 known.unwrap_or(now)
             }
         };
-        if self.published_at.is_none_or(|published_at| now.since_ms(published_at) >= REPUBLISH_MS) {
+        if self
+            .published_at
+            .is_none_or(|published_at| now.since_ms(published_at) >= REPUBLISH_MS)
+        {
             bus.put(&topic, json(&at)).await?;
             self.published_at = Some(now);
         }
@@ -53,17 +64,24 @@ impl FirstScan {
         let mut decided = BTreeMap::new();
         for problem in problems {
             let workload = &problem.workload;
-            // A problem that began while this observer was running is new, however old its cause is. A problem that the observer found at
-            // its start may have begun while no observer was running, so its start time decides.
+            // A problem that began while this observer was running is new, however old its cause
+            // is. A problem that the observer found at its start may have begun while no observer
+            // was running, so its start time decides.
             let by_time = || problem.was_there_before && (is_first || problem.since <= at);
-            let was_there = self.decided.get(workload).copied().or_else(|| earlier(workload)).unwrap_or_else(by_time);
+            let was_there = self
+                .decided
+                .get(workload)
+                .copied()
+                .or_else(|| earlier(workload))
+                .unwrap_or_else(by_time);
             decided.insert(workload.clone(), was_there);
         }
         self.decided = decided;
         Ok(())
     }
 
-    /// Returns whether a problem began before Picket's first scan. Returns `true` for a workload that the last update did not contain.
+    /// Returns whether a problem began before Picket's first scan. Returns `true` for a workload
+    /// that the last update did not contain.
     pub fn was_there_before(&self, workload: &ServiceId) -> bool {
         self.decided.get(workload).copied().unwrap_or(true)
     }

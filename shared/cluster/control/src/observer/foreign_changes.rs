@@ -1,4 +1,5 @@
-//! Compares proposals that Picket did not execute with the changes that operators made instead. The result is evidence for or against the proposal.
+//! Compares proposals that Picket did not execute with the changes that operators made instead. The
+//! result is evidence for or against the proposal.
 
 use picket_core::coordination::LedgerEntry;
 use picket_core::foreign::{self, ForeignEvidence};
@@ -24,15 +25,22 @@ pub(super) struct ForeignChanges {
 impl ForeignChanges {
     /// Records the latest state of a ledger entry.
     pub fn apply_entry(&mut self, entry: &LedgerEntry) {
-        let Some((at, _)) = entry.history.first() else { return };
+        let Some((at, _)) = entry.history.first() else {
+            return;
+        };
         let done = entry.claim.is_some() || entry.by_others.is_some() || entry.proposal.replay;
         if done || matches!(entry.work, Work::Undo { .. }) {
             self.proposals.remove(&entry.id);
             return;
         }
-        self.proposals.insert(entry.id.clone(), (*at, entry.clone()));
+        self.proposals
+            .insert(entry.id.clone(), (*at, entry.clone()));
         if self.proposals.len() > PROPOSALS_MAX
-            && let Some(oldest) = self.proposals.iter().min_by_key(|(_, (at, _))| *at).map(|(id, _)| id.clone())
+            && let Some(oldest) = self
+                .proposals
+                .iter()
+                .min_by_key(|(_, (at, _))| *at)
+                .map(|(id, _)| id.clone())
         {
             self.proposals.remove(&oldest);
         }
@@ -41,15 +49,30 @@ impl ForeignChanges {
     /// Processes a reading of a service that started at `echo` (coordinator time).
     pub fn read(&mut self, service: &ServiceId, readings: &Readings, echo: Timestamp) {
         let before = self.read.insert(service.clone(), (echo, readings.clone()));
-        let Some((before_at, before)) = before else { return };
+        let Some((before_at, before)) = before else {
+            return;
+        };
         for (change, by) in foreign::changes(&before, readings) {
-            let of_service = self.proposals.iter().filter(|(_, (_, entry))| entry.work.action().service == *service);
-            // The previous reading must not predate the proposal. Otherwise the change could have come first.
-            let of_now = of_service.filter(|(_, (at, _))| before_at >= *at && echo.since_ms(*at) <= WITHIN_MS);
+            let of_service = self
+                .proposals
+                .iter()
+                .filter(|(_, (_, entry))| entry.work.action().service == *service);
+            // The previous reading must not predate the proposal. Otherwise the change could have
+            // come first.
+            let of_now = of_service
+                .filter(|(_, (at, _))| before_at >= *at && echo.since_ms(*at) <= WITHIN_MS);
             let judged: Vec<_> = of_now
                 .filter_map(|(id, (_, entry))| {
                     let agrees = foreign::agrees(&entry.work.action().remediation, &change)?;
-                    Some((id.clone(), ForeignEvidence { agrees, what: change.to_string(), by: by.clone(), at: echo }))
+                    Some((
+                        id.clone(),
+                        ForeignEvidence {
+                            agrees,
+                            what: change.to_string(),
+                            by: by.clone(),
+                            at: echo,
+                        },
+                    ))
                 })
                 .collect();
             for (id, evidence) in judged {

@@ -1,4 +1,5 @@
-//! Publishes one page for each problem that the cluster's API shows, and ends the page when the workload has recovered.
+//! Publishes one page for each problem that the cluster's API shows, and ends the page when the
+//! workload has recovered.
 
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -15,7 +16,8 @@ pub(super) struct Paging {
 }
 
 impl Paging {
-    /// Publishes the `due` pages of workloads without an open page, and ends the pages of workloads that no longer have a problem.
+    /// Publishes the `due` pages of workloads without an open page, and ends the pages of workloads
+    /// that no longer have a problem.
     pub async fn update<B: Bus>(
         &mut self,
         bus: &B,
@@ -26,7 +28,11 @@ impl Paging {
     ) -> PortResult<()> {
         if !self.has_read {
             let earlier = ProblemPage::of_cluster(bus, cluster).await?;
-            self.open = earlier.into_iter().filter(|page| page.over_at.is_none()).map(|page| (page.workload.clone(), page)).collect();
+            self.open = earlier
+                .into_iter()
+                .filter(|page| page.over_at.is_none())
+                .map(|page| (page.workload.clone(), page))
+                .collect();
             self.has_read = true;
         }
         for page in due {
@@ -35,9 +41,21 @@ impl Paging {
                 self.open.insert(page.workload.clone(), page);
             }
         }
-        let is_over = |workload: &ServiceId| !problems.iter().any(|problem| problem.workload == *workload);
-        for workload in self.open.keys().filter(|workload| is_over(workload)).cloned().collect::<Vec<_>>() {
-            ProblemPage { over_at: Some(now), ..self.open[&workload].clone() }.publish(bus).await?;
+        let is_over =
+            |workload: &ServiceId| !problems.iter().any(|problem| problem.workload == *workload);
+        for workload in self
+            .open
+            .keys()
+            .filter(|workload| is_over(workload))
+            .cloned()
+            .collect::<Vec<_>>()
+        {
+            ProblemPage {
+                over_at: Some(now),
+                ..self.open[&workload].clone()
+            }
+            .publish(bus)
+            .await?;
             self.open.remove(&workload);
         }
         Ok(())

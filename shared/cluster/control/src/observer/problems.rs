@@ -1,4 +1,5 @@
-//! Opens incidents for problems in the cluster's API. They need no telemetry, and end when an agent's incident names the cause.
+//! Opens incidents for problems in the cluster's API. They need no telemetry, and end when an
+//! agent's incident names the cause.
 
 use super::first_scan::FirstScan;
 use super::json;
@@ -20,11 +21,13 @@ use std::collections::BTreeMap;
 
 /// If agents have telemetry, they get this much time to find the cause first.
 const DIAGNOSIS_GRACE_MS: i64 = 60_000;
-/// The maximum number of open incidents. If there are more problems, the worst ones get an incident.
+/// The maximum number of open incidents. If there are more problems, the worst ones get an
+/// incident.
 const INCIDENTS_MAX: usize = 500;
 /// The tier of a service without a configured one.
 const TIER_UNKNOWN: u8 = 2;
-/// The observer pages people at once about problems of severity 1 up to this one, through the channels that they have configured.
+/// The observer pages people at once about problems of severity 1 up to this one, through the
+/// channels that they have configured.
 const SEVERITY_PAGED_MAX: u8 = 2;
 /// The score of anomalies that the API reports directly.
 const CERTAIN: f64 = 10.0;
@@ -35,7 +38,8 @@ pub(super) struct ProblemIncidents {
     open: BTreeMap<ServiceId, IncidentRecord>,
     /// The workloads of the agents' open incidents with a known cause.
     explained: BTreeMap<IncidentId, Vec<ServiceId>>,
-    /// When the last such incident of a workload was resolved. Only workloads with a problem are kept.
+    /// When the last such incident of a workload was resolved. Only workloads with a problem are
+    /// kept.
     explained_until: BTreeMap<ServiceId, Timestamp>,
     /// The open incidents of agents that need a person.
     escalated: BTreeMap<IncidentId, Incident>,
@@ -58,63 +62,114 @@ impl ProblemIncidents {
         now: Timestamp,
     ) -> PortResult<()> {
         self.listen(bus, cluster).await?;
-        self.explained_until.retain(|workload, _| problems.iter().any(|problem| problem.workload == *workload));
-        let earlier = |workload: &ServiceId| self.open.get(workload).map(|record| record.was_there_before);
-        self.first_scan.update(bus, cluster, problems, earlier, self.oldest, now).await?;
+        self.explained_until
+            .retain(|workload, _| problems.iter().any(|problem| problem.workload == *workload));
+        let earlier = |workload: &ServiceId| {
+            self.open
+                .get(workload)
+                .map(|record| record.was_there_before)
+        };
+        self.first_scan
+            .update(bus, cluster, problems, earlier, self.oldest, now)
+            .await?;
         let is_due = |problem: &&ClusterProblem| {
             let is_open = self.open.contains_key(&problem.workload);
             let must_wait = is_seen_by_agents
                 && !self.first_scan.was_there_before(&problem.workload)
                 && !is_open
                 && now.since_ms(problem.since) < DIAGNOSIS_GRACE_MS;
-            !must_wait && !self.explained.values().flatten().any(|workload| *workload == problem.workload) && !self.is_past(problem)
+            !must_wait
+                && !self
+                    .explained
+                    .values()
+                    .flatten()
+                    .any(|workload| *workload == problem.workload)
+                && !self.is_past(problem)
         };
-        let wanted: BTreeMap<&ServiceId, &ClusterProblem> =
-            problems.iter().filter(is_due).take(INCIDENTS_MAX).map(|problem| (&problem.workload, problem)).collect();
+        let wanted: BTreeMap<&ServiceId, &ClusterProblem> = problems
+            .iter()
+            .filter(is_due)
+            .take(INCIDENTS_MAX)
+            .map(|problem| (&problem.workload, problem))
+            .collect();
         let mut changed = Vec::new();
         for (workload, problem) in &wanted {
             let known = self.open.get(*workload);
             let was_there_before = self.first_scan.was_there_before(workload);
-            let record = incident(problem, was_there_before, known, facts.and_then(|facts| facts.get(*workload)), now);
+            let record = incident(
+                problem,
+                was_there_before,
+                known,
+                facts.and_then(|facts| facts.get(*workload)),
+                now,
+            );
             if known != Some(&record) {
                 changed.push(record);
             }
         }
-        for record in self.open.values().filter(|record| !wanted.contains_key(&record.incident.service)) {
-            let incident = Incident { status: IncidentStatus::Resolved, ..record.incident.clone() };
-            changed.push(IncidentRecord { incident, needs_person_since: None, ..record.clone() });
+        for record in self
+            .open
+            .values()
+            .filter(|record| !wanted.contains_key(&record.incident.service))
+        {
+            let incident = Incident {
+                status: IncidentStatus::Resolved,
+                ..record.incident.clone()
+            };
+            changed.push(IncidentRecord {
+                incident,
+                needs_person_since: None,
+                ..record.clone()
+            });
         }
         for mut record in changed {
             record.incident.updated_at = now;
-            bus.put(&IncidentRecord::topic(&record.incident.id), json(&record)).await?;
+            bus.put(&IncidentRecord::topic(&record.incident.id), json(&record))
+                .await?;
             let workload = record.incident.service.clone();
             match record.incident.status {
                 IncidentStatus::Open => drop(self.open.insert(workload, record)),
                 IncidentStatus::Resolved => drop(self.open.remove(&workload)),
             }
         }
-        let due = problems.iter().filter_map(|problem| self.page(problem)).collect();
+        let due = problems
+            .iter()
+            .filter_map(|problem| self.page(problem))
+            .collect();
         self.paging.update(bus, cluster, due, problems, now).await
     }
 
-    /// Returns true if containers were killed or crashed before an agent's incident about it was resolved, and all pods are ready again. The
-    /// cluster's API shows this for up to an hour.
+    /// Returns true if containers were killed or crashed before an agent's incident about it was
+    /// resolved, and all pods are ready again. The cluster's API shows this for up to an hour.
     fn is_past(&self, problem: &ClusterProblem) -> bool {
         problem.impact == Impact::AtRisk
-            && matches!(problem.symptom, Some(Symptom::OomKilled | Symptom::CrashLoop))
-            && self.explained_until.get(&problem.workload).is_some_and(|until| problem.since <= *until)
+            && matches!(
+                problem.symptom,
+                Some(Symptom::OomKilled | Symptom::CrashLoop)
+            )
+            && self
+                .explained_until
+                .get(&problem.workload)
+                .is_some_and(|until| problem.since <= *until)
     }
 
-    /// Returns the page for a problem that began after Picket's first scan, if the problem's own incident or an agent's has severity 1 or 2
-    /// and needs a person.
+    /// Returns the page for a problem that began after Picket's first scan, if the problem's own
+    /// incident or an agent's has severity 1 or 2 and needs a person.
     fn page(&self, problem: &ClusterProblem) -> Option<ProblemPage> {
         let workload = &problem.workload;
         if self.first_scan.was_there_before(workload) || problem.impact == Impact::AtRisk {
             return None;
         }
-        let own = self.open.get(workload).filter(|record| record.needs_person_since.is_some()).map(|record| &record.incident);
+        let own = self
+            .open
+            .get(workload)
+            .filter(|record| record.needs_person_since.is_some())
+            .map(|record| &record.incident);
         let is_severe = |incident: &&Incident| incident.severity.number() <= SEVERITY_PAGED_MAX;
-        let agents = self.escalated.values().find(|incident| incident.services.contains(workload));
+        let agents = self
+            .escalated
+            .values()
+            .find(|incident| incident.services.contains(workload));
         let incident = own.filter(is_severe).or(agents.filter(is_severe))?;
         Some(ProblemPage {
             workload: workload.clone(),
@@ -128,30 +183,48 @@ impl ProblemIncidents {
         })
     }
 
-    /// Reads the agents' incidents, and after a start also those that an earlier observer has left open.
+    /// Reads the agents' incidents, and after a start also those that an earlier observer has left
+    /// open.
     async fn listen<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
         let is_first = self.revision == 0;
-        for value in bus.latest(IncidentRecord::TOPIC_PREFIX, self.revision).await? {
+        for value in bus
+            .latest(IncidentRecord::TOPIC_PREFIX, self.revision)
+            .await?
+        {
             self.revision = self.revision.max(value.revision);
-            let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else { continue };
+            let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
+                continue;
+            };
             let incident = &record.incident;
             let is_open = incident.status == IncidentStatus::Open;
             if incident.service.cluster != *cluster {
                 continue;
             }
             if record.is_from_api() {
-                self.oldest = Some(self.oldest.map_or(incident.opened_at, |oldest| oldest.min(incident.opened_at)));
+                self.oldest = Some(
+                    self.oldest
+                        .map_or(incident.opened_at, |oldest| oldest.min(incident.opened_at)),
+                );
                 if is_first && is_open {
                     self.open.insert(incident.service.clone(), record);
                 }
                 continue;
             }
-            let names_cause = record.diagnosis.as_ref().is_some_and(|diagnosis| matches!(diagnosis.verdict, Verdict::Cause { .. }));
+            let names_cause = record
+                .diagnosis
+                .as_ref()
+                .is_some_and(|diagnosis| matches!(diagnosis.verdict, Verdict::Cause { .. }));
             let was_explained = self.explained.remove(&incident.id).is_some();
             if is_open && names_cause {
-                self.explained.insert(incident.id.clone(), incident.services.clone());
+                self.explained
+                    .insert(incident.id.clone(), incident.services.clone());
             } else if !is_open && (names_cause || was_explained) {
-                self.explained_until.extend(incident.services.iter().map(|workload| (workload.clone(), incident.updated_at)));
+                self.explained_until.extend(
+                    incident
+                        .services
+                        .iter()
+                        .map(|workload| (workload.clone(), incident.updated_at)),
+                );
             }
             if is_open && record.needs_person_since.is_some() {
                 self.escalated.insert(incident.id.clone(), incident.clone());
@@ -172,11 +245,25 @@ fn incident(
     now: Timestamp,
 ) -> IncidentRecord {
     let workload = problem.workload.clone();
-    let new_id = || format!("{}{}-{}", IncidentRecord::FROM_API, &Digest::of(workload.to_string().as_bytes()).0[..12], now.0).into();
+    let new_id = || {
+        format!(
+            "{}{}-{}",
+            IncidentRecord::FROM_API,
+            &Digest::of(workload.to_string().as_bytes()).0[..12],
+            now.0
+        )
+        .into()
+    };
     let id: IncidentId = known.map_or_else(new_id, |known| known.incident.id.clone());
     let opened_at = known.map_or(now, |known| known.incident.opened_at);
     let is_ready = u32::from(problem.impact != Impact::Down);
-    let unknown = ServiceFacts { tier: TIER_UNKNOWN, ready: is_ready, total: 1, desired: 1, ..ServiceFacts::default() };
+    let unknown = ServiceFacts {
+        tier: TIER_UNKNOWN,
+        ready: is_ready,
+        total: 1,
+        desired: 1,
+        ..ServiceFacts::default()
+    };
     let symptoms: Vec<_> = problem.symptom.into_iter().collect();
     let anomaly = |symptom| Anomaly {
         service: workload.clone(),
@@ -204,7 +291,9 @@ fn incident(
     let diagnosis = Diagnosis {
         incident: id.clone(),
         at: opened_at,
-        verdict: Verdict::Abstained { why: Abstention::LeftToPerson },
+        verdict: Verdict::Abstained {
+            why: Abstention::LeftToPerson,
+        },
         confidence: 0.0,
         evidence: evidence.collect(),
         ranking: Vec::new(),
@@ -215,8 +304,14 @@ fn incident(
         cost_usd: 0.0,
         opinions: Vec::new(),
     };
-    let asks_since = known.and_then(|known| known.needs_person_since).unwrap_or(now);
-    let before = if was_there_before { "It was broken before Picket looked. " } else { "" };
+    let asks_since = known
+        .and_then(|known| known.needs_person_since)
+        .unwrap_or(now);
+    let before = if was_there_before {
+        "It was broken before Picket looked. "
+    } else {
+        ""
+    };
     IncidentRecord {
         incident: Incident {
             id,
@@ -235,7 +330,8 @@ fn incident(
         diagnosis: Some(diagnosis),
         decision: Some(format!("{before}Next: {}", problem.next_step)),
         entry: None,
-        needs_person_since: (!was_there_before && problem.impact != Impact::AtRisk).then_some(asks_since),
+        needs_person_since: (!was_there_before && problem.impact != Impact::AtRisk)
+            .then_some(asks_since),
         was_there_before,
     }
 }
@@ -265,23 +361,67 @@ mod tests {
 
     async fn open(bus: &InMemoryBus) -> Vec<(String, bool)> {
         let records = bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await.unwrap();
-        let records = records.iter().map(|value| serde_json::from_slice::<IncidentRecord>(&value.value).unwrap());
-        let open = records.filter(|record| record.incident.status == IncidentStatus::Open && record.is_from_api());
-        let mut open: Vec<_> = open.map(|record| (record.incident.service.name, record.needs_person_since.is_some())).collect();
+        let records = records
+            .iter()
+            .map(|value| serde_json::from_slice::<IncidentRecord>(&value.value).unwrap());
+        let open = records.filter(|record| {
+            record.incident.status == IncidentStatus::Open && record.is_from_api()
+        });
+        let mut open: Vec<_> = open
+            .map(|record| {
+                (
+                    record.incident.service.name,
+                    record.needs_person_since.is_some(),
+                )
+            })
+            .collect();
         open.sort();
         open
     }
 
-    async fn look(incidents: &mut ProblemIncidents, bus: &InMemoryBus, problems: &[ClusterProblem], is_seen: bool, later_ms: i64) {
-        let grave = ServiceFacts { tier: 1, total: 1, desired: 1, ..ServiceFacts::default() };
-        let facts = ["old", "new", "late", "cart"].map(|name| (ServiceId::new("east", "shop", name), grave.clone())).into();
-        incidents.update(bus, &"east".into(), problems, Some(&facts), is_seen, NOW.plus_ms(later_ms)).await.unwrap();
+    async fn look(
+        incidents: &mut ProblemIncidents,
+        bus: &InMemoryBus,
+        problems: &[ClusterProblem],
+        is_seen: bool,
+        later_ms: i64,
+    ) {
+        let grave = ServiceFacts {
+            tier: 1,
+            total: 1,
+            desired: 1,
+            ..ServiceFacts::default()
+        };
+        let facts = ["old", "new", "late", "cart"]
+            .map(|name| (ServiceId::new("east", "shop", name), grave.clone()))
+            .into();
+        incidents
+            .update(
+                bus,
+                &"east".into(),
+                problems,
+                Some(&facts),
+                is_seen,
+                NOW.plus_ms(later_ms),
+            )
+            .await
+            .unwrap();
     }
 
-    /// Returns for each page the workload, whether the page has ended, and whether an agent has sent it.
+    /// Returns for each page the workload, whether the page has ended, and whether an agent has
+    /// sent it.
     async fn pages(bus: &InMemoryBus) -> Vec<(String, bool, bool)> {
         let pages = ProblemPage::of_cluster(bus, &"east".into()).await.unwrap();
-        let mut pages: Vec<_> = pages.into_iter().map(|page| (page.workload.name, page.over_at.is_some(), page.sent_by_agent)).collect();
+        let mut pages: Vec<_> = pages
+            .into_iter()
+            .map(|page| {
+                (
+                    page.workload.name,
+                    page.over_at.is_some(),
+                    page.sent_by_agent,
+                )
+            })
+            .collect();
         pages.sort_by(|a, b| a.0.cmp(&b.0));
         pages
     }
@@ -294,7 +434,11 @@ mod tests {
         record.needs_person_since = asks.then_some(NOW);
         if names_cause {
             let service = record.incident.service.clone();
-            record.diagnosis.as_mut().unwrap().verdict = Verdict::Cause { cause: Cause::CrashLoop, service, action: None };
+            record.diagnosis.as_mut().unwrap().verdict = Verdict::Cause {
+                cause: Cause::CrashLoop,
+                service,
+                action: None,
+            };
         }
         bus.put("incident.inc-1", json(&record)).await.unwrap();
     }
@@ -304,10 +448,26 @@ mod tests {
         let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
         let both = [problem("old", true), problem("new", false)];
         look(&mut incidents, &bus, &both, false, 0).await;
-        assert_eq!(open(&bus).await, [("new".to_owned(), true), ("old".to_owned(), false)]);
-        let written = bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await.unwrap().iter().map(|value| value.revision).max().unwrap();
+        assert_eq!(
+            open(&bus).await,
+            [("new".to_owned(), true), ("old".to_owned(), false)]
+        );
+        let written = bus
+            .latest(IncidentRecord::TOPIC_PREFIX, 0)
+            .await
+            .unwrap()
+            .iter()
+            .map(|value| value.revision)
+            .max()
+            .unwrap();
         look(&mut incidents, &bus, &both, false, 5_000).await;
-        assert!(bus.latest(IncidentRecord::TOPIC_PREFIX, written).await.unwrap().is_empty(), "nothing has changed");
+        assert!(
+            bus.latest(IncidentRecord::TOPIC_PREFIX, written)
+                .await
+                .unwrap()
+                .is_empty(),
+            "nothing has changed"
+        );
         // A restarted observer finds all problems already present.
         let mut next = ProblemIncidents::default();
         look(&mut next, &bus, &[problem("new", true)], false, 9_000).await;
@@ -321,17 +481,40 @@ mod tests {
         let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
         let found = [problem("cart", false)];
         look(&mut incidents, &bus, &found, true, 5_000).await;
-        assert!(open(&bus).await.is_empty(), "an agent may still find the cause");
+        assert!(
+            open(&bus).await.is_empty(),
+            "an agent may still find the cause"
+        );
         look(&mut incidents, &bus, &found, true, DIAGNOSIS_GRACE_MS).await;
         assert_eq!(open(&bus).await.len(), 1);
         put_agents(&bus, &found[0], true, false).await;
-        look(&mut incidents, &bus, &found, true, DIAGNOSIS_GRACE_MS + 5_000).await;
+        look(
+            &mut incidents,
+            &bus,
+            &found,
+            true,
+            DIAGNOSIS_GRACE_MS + 5_000,
+        )
+        .await;
         assert!(open(&bus).await.is_empty(), "the agent names the cause");
-        assert_eq!(pages(&bus).await, [("cart".to_owned(), false, false)], "it is broken as before");
+        assert_eq!(
+            pages(&bus).await,
+            [("cart".to_owned(), false, false)],
+            "it is broken as before"
+        );
         let services = [found[0].workload.clone()];
-        assert!(has_open_page(&bus, &"east".into(), &services).await.unwrap(), "the agent need not page");
+        assert!(
+            has_open_page(&bus, &"east".into(), &services)
+                .await
+                .unwrap(),
+            "the agent need not page"
+        );
         look(&mut incidents, &bus, &[], true, DIAGNOSIS_GRACE_MS + 10_000).await;
-        assert!(!has_open_page(&bus, &"east".into(), &services).await.unwrap());
+        assert!(
+            !has_open_page(&bus, &"east".into(), &services)
+                .await
+                .unwrap()
+        );
     }
 
     #[tokio::test]
@@ -345,17 +528,51 @@ mod tests {
         };
         let found = killed(Impact::AtRisk, 0);
         put_agents(&bus, &found, true, false).await;
-        look(&mut incidents, &bus, std::slice::from_ref(&found), true, DIAGNOSIS_GRACE_MS).await;
-        let mut record: IncidentRecord = serde_json::from_slice(&bus.latest("incident.inc-1", 0).await.unwrap()[0].value).unwrap();
-        (record.incident.status, record.incident.updated_at) = (IncidentStatus::Resolved, NOW.plus_ms(100_000));
+        look(
+            &mut incidents,
+            &bus,
+            std::slice::from_ref(&found),
+            true,
+            DIAGNOSIS_GRACE_MS,
+        )
+        .await;
+        let mut record: IncidentRecord =
+            serde_json::from_slice(&bus.latest("incident.inc-1", 0).await.unwrap()[0].value)
+                .unwrap();
+        (record.incident.status, record.incident.updated_at) =
+            (IncidentStatus::Resolved, NOW.plus_ms(100_000));
         bus.put("incident.inc-1", json(&record)).await.unwrap();
         for mut observer in [incidents, ProblemIncidents::default()] {
-            look(&mut observer, &bus, std::slice::from_ref(&found), true, 200_000).await;
-            assert!(open(&bus).await.is_empty(), "the API still shows the last kill");
-            look(&mut observer, &bus, &[killed(Impact::Degraded, 0)], true, 205_000).await;
+            look(
+                &mut observer,
+                &bus,
+                std::slice::from_ref(&found),
+                true,
+                200_000,
+            )
+            .await;
+            assert!(
+                open(&bus).await.is_empty(),
+                "the API still shows the last kill"
+            );
+            look(
+                &mut observer,
+                &bus,
+                &[killed(Impact::Degraded, 0)],
+                true,
+                205_000,
+            )
+            .await;
             assert_eq!(open(&bus).await.len(), 1, "a pod is missing");
             look(&mut observer, &bus, &[], true, 210_000).await;
-            look(&mut observer, &bus, &[killed(Impact::AtRisk, 150_000)], true, 300_000).await;
+            look(
+                &mut observer,
+                &bus,
+                &[killed(Impact::AtRisk, 150_000)],
+                true,
+                300_000,
+            )
+            .await;
             assert_eq!(open(&bus).await.len(), 1, "it was killed again");
             look(&mut observer, &bus, &[], true, 310_000).await;
         }
@@ -364,15 +581,32 @@ mod tests {
     #[tokio::test]
     async fn pages_once_for_new_severe_problem() {
         let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
-        let mut found = vec![problem("old", true), problem("new", false), problem("of-little-weight", false)];
+        let mut found = vec![
+            problem("old", true),
+            problem("new", false),
+            problem("of-little-weight", false),
+        ];
         look(&mut incidents, &bus, &found, false, 0).await;
         assert_eq!(pages(&bus).await, [("new".to_owned(), false, false)]);
-        let paged_revision = bus.latest(ProblemPage::TOPIC_PREFIX, 0).await.unwrap().remove(0).revision;
+        let paged_revision = bus
+            .latest(ProblemPage::TOPIC_PREFIX, 0)
+            .await
+            .unwrap()
+            .remove(0)
+            .revision;
         // A restarted observer finds all problems already present.
-        found.iter_mut().for_each(|problem| problem.was_there_before = true);
+        found
+            .iter_mut()
+            .for_each(|problem| problem.was_there_before = true);
         let mut next = ProblemIncidents::default();
         look(&mut next, &bus, &found, false, 5_000).await;
-        assert!(bus.latest(ProblemPage::TOPIC_PREFIX, paged_revision).await.unwrap().is_empty(), "no second page");
+        assert!(
+            bus.latest(ProblemPage::TOPIC_PREFIX, paged_revision)
+                .await
+                .unwrap()
+                .is_empty(),
+            "no second page"
+        );
         found.retain(|problem| problem.workload.name != "new");
         look(&mut next, &bus, &found, false, 10_000).await;
         assert_eq!(pages(&bus).await, [("new".to_owned(), true, false)]);
@@ -382,10 +616,23 @@ mod tests {
     async fn problem_during_observer_downtime_is_new() {
         let bus = InMemoryBus::default();
         look(&mut ProblemIncidents::default(), &bus, &[], false, 0).await;
-        let since = |workload: &str, later_ms: i64| ClusterProblem { since: NOW.plus_ms(later_ms), ..problem(workload, true) };
+        let since = |workload: &str, later_ms: i64| ClusterProblem {
+            since: NOW.plus_ms(later_ms),
+            ..problem(workload, true)
+        };
         let found = [since("late", 60_000), since("old", -60_000)];
-        look(&mut ProblemIncidents::default(), &bus, &found, false, 120_000).await;
-        assert_eq!(open(&bus).await, [("late".to_owned(), true), ("old".to_owned(), false)]);
+        look(
+            &mut ProblemIncidents::default(),
+            &bus,
+            &found,
+            false,
+            120_000,
+        )
+        .await;
+        assert_eq!(
+            open(&bus).await,
+            [("late".to_owned(), true), ("old".to_owned(), false)]
+        );
         assert_eq!(pages(&bus).await, [("late".to_owned(), false, false)]);
     }
 
@@ -396,6 +643,11 @@ mod tests {
         put_agents(&bus, &found[0], true, true).await;
         look(&mut incidents, &bus, &found, true, 5_000).await;
         assert_eq!(pages(&bus).await, [("cart".to_owned(), false, true)]);
-        assert!(!has_open_page(&bus, &"east".into(), &[found[0].workload.clone()]).await.unwrap(), "the agent's own page counts");
+        assert!(
+            !has_open_page(&bus, &"east".into(), &[found[0].workload.clone()])
+                .await
+                .unwrap(),
+            "the agent's own page counts"
+        );
     }
 }

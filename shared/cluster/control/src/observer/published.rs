@@ -1,4 +1,5 @@
-//! Publishes a cluster's services on the bus. Only changes are published, so the cost of an idle cluster does not depend on its size.
+//! Publishes a cluster's services on the bus. Only changes are published, so the cost of an idle
+//! cluster does not depend on its size.
 
 use super::json;
 use picket_core::facts::ClusterFacts;
@@ -23,20 +24,36 @@ pub(super) struct ServicePublisher {
 
 impl ServicePublisher {
     /// Publishes the added, changed and removed services.
-    pub async fn update<B: Bus>(&mut self, bus: &B, facts: &ClusterFacts, readings: &BTreeMap<ServiceId, Readings>) -> PortResult<()> {
+    pub async fn update<B: Bus>(
+        &mut self,
+        bus: &B,
+        facts: &ClusterFacts,
+        readings: &BTreeMap<ServiceId, Readings>,
+    ) -> PortResult<()> {
         if !self.has_read {
             let left = bus.latest(&topics::services(&facts.cluster), 0).await?;
-            let left = left.iter().filter_map(|value| serde_json::from_slice::<PublishedService>(&value.value).ok());
-            self.services = left.filter(|left| left.facts.is_some()).map(|left| (left.service.clone(), (facts.echo, left))).collect();
+            let left = left
+                .iter()
+                .filter_map(|value| serde_json::from_slice::<PublishedService>(&value.value).ok());
+            self.services = left
+                .filter(|left| left.facts.is_some())
+                .map(|left| (left.service.clone(), (facts.echo, left)))
+                .collect();
             self.has_read = true;
         }
         let changed = self.changed(facts, readings);
         for together in changed.chunks(CONCURRENT_PUTS) {
-            let puts = together.iter().map(|service| async move { bus.put(&topics::service(&service.service), json(service)).await });
+            let puts = together.iter().map(|service| async move {
+                bus.put(&topics::service(&service.service), json(service))
+                    .await
+            });
             futures::future::try_join_all(puts).await?;
             for service in together {
                 match &service.facts {
-                    Some(_) => drop(self.services.insert(service.service.clone(), (facts.echo, service.clone()))),
+                    Some(_) => drop(
+                        self.services
+                            .insert(service.service.clone(), (facts.echo, service.clone())),
+                    ),
                     None => drop(self.services.remove(&service.service)),
                 }
             }
@@ -45,8 +62,18 @@ impl ServicePublisher {
     }
 
     /// Publishes the service graph if it has changed.
-    pub async fn update_graph<B: Bus>(&mut self, bus: &B, cluster: &ClusterName, graph: Vec<u8>, now: Timestamp) -> PortResult<()> {
-        if self.graph.as_ref().is_some_and(|(at, put)| now.since_ms(*at) < REPEAT_MS && *put == graph) {
+    pub async fn update_graph<B: Bus>(
+        &mut self,
+        bus: &B,
+        cluster: &ClusterName,
+        graph: Vec<u8>,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        if self
+            .graph
+            .as_ref()
+            .is_some_and(|(at, put)| now.since_ms(*at) < REPEAT_MS && *put == graph)
+        {
             return Ok(());
         }
         bus.put(&topics::graph(cluster), graph.clone()).await?;
@@ -54,20 +81,38 @@ impl ServicePublisher {
         Ok(())
     }
 
-    fn changed(&self, facts: &ClusterFacts, readings: &BTreeMap<ServiceId, Readings>) -> Vec<PublishedService> {
-        let is_known = |service: &ServiceId, known: &picket_core::facts::ServiceFacts, sizes: Option<&Readings>| {
+    fn changed(
+        &self,
+        facts: &ClusterFacts,
+        readings: &BTreeMap<ServiceId, Readings>,
+    ) -> Vec<PublishedService> {
+        let is_known = |service: &ServiceId,
+                        known: &picket_core::facts::ServiceFacts,
+                        sizes: Option<&Readings>| {
             self.services.get(service).is_some_and(|(at, put)| {
-                facts.echo.since_ms(*at) < REPEAT_MS && put.facts.as_ref() == Some(known) && Some(&put.readings) == sizes
+                facts.echo.since_ms(*at) < REPEAT_MS
+                    && put.facts.as_ref() == Some(known)
+                    && Some(&put.readings) == sizes
             })
         };
-        let new = facts.services.iter().filter(|(service, known)| !is_known(service, known, readings.get(*service)));
+        let new = facts
+            .services
+            .iter()
+            .filter(|(service, known)| !is_known(service, known, readings.get(*service)));
         let new = new.map(|(service, known)| PublishedService {
             service: service.clone(),
             facts: Some(known.clone()),
             readings: readings.get(service).cloned().unwrap_or_default(),
         });
-        let gone = self.services.keys().filter(|service| !facts.services.contains_key(*service));
-        let gone = gone.map(|service| PublishedService { service: service.clone(), facts: None, readings: Readings::default() });
+        let gone = self
+            .services
+            .keys()
+            .filter(|service| !facts.services.contains_key(*service));
+        let gone = gone.map(|service| PublishedService {
+            service: service.clone(),
+            facts: None,
+            readings: Readings::default(),
+        });
         new.chain(gone).collect()
     }
 }

@@ -26,15 +26,36 @@ impl ArgoCd {
     /// # Errors
     /// Returns an error if the CA file or the address cannot be used.
     pub fn new(settings: &ControllerSettings, timeout: Duration) -> Result<Self, String> {
-        let ControllerSettings { url, token_file, ca_file, application, namespace, .. } = settings;
-        let api = Api::new("Argo CD", url, token_file, ca_file, Credential::Bearer, timeout)?;
-        Ok(Self { api, application: application.clone(), namespace: namespace.clone() })
+        let ControllerSettings {
+            url,
+            token_file,
+            ca_file,
+            application,
+            namespace,
+            ..
+        } = settings;
+        let api = Api::new(
+            "Argo CD",
+            url,
+            token_file,
+            ca_file,
+            Credential::Bearer,
+            timeout,
+        )?;
+        Ok(Self {
+            api,
+            application: application.clone(),
+            namespace: namespace.clone(),
+        })
     }
 
     fn at(&self, more: &[&str]) -> PortResult<Url> {
-        let mut url = self.api.at(&[&["api", "v1", "applications", &self.application], more].concat())?;
+        let mut url = self
+            .api
+            .at(&[&["api", "v1", "applications", &self.application], more].concat())?;
         if !self.namespace.is_empty() {
-            url.query_pairs_mut().append_pair("appNamespace", &self.namespace);
+            url.query_pairs_mut()
+                .append_pair("appNamespace", &self.namespace);
         }
         Ok(url)
     }
@@ -52,7 +73,10 @@ impl DeliveryController for ArgoCd {
             return Ok(());
         }
         let body = json!({"name": self.application, "appNamespace": self.namespace, "revision": revision, "prune": false, "dryRun": false});
-        self.api.send(Method::POST, self.at(&["sync"])?, &[], &body).await.map(drop)
+        self.api
+            .send(Method::POST, self.at(&["sync"])?, &[], &body)
+            .await
+            .map(drop)
     }
 
     async fn delivery(&self) -> PortResult<Delivery> {
@@ -62,24 +86,62 @@ impl DeliveryController for ArgoCd {
 
 /// Automatic sync is on if `automated` is set without `enabled: false`.
 fn has_auto_sync(application: &Value) -> bool {
-    application.pointer("/spec/syncPolicy/automated").is_some_and(|a| a.is_object() && a.get("enabled") != Some(&Value::Bool(false)))
+    application
+        .pointer("/spec/syncPolicy/automated")
+        .is_some_and(|a| a.is_object() && a.get("enabled") != Some(&Value::Bool(false)))
 }
 
 fn read(application: &Value) -> Delivery {
-    let field = |pointer: &str| Some(text(application, pointer).to_owned()).filter(|text| !text.is_empty());
-    let (sync, health) = (text(application, "/status/sync/status"), text(application, "/status/health/status"));
-    let (phase, message) = (text(application, "/status/operationState/phase"), text(application, "/status/operationState/message"));
-    let last_synced = field("/status/operationState/syncResult/revision").filter(|_| phase == "Succeeded");
-    // `Synced` means that the cluster equals `status.sync.revision`, regardless of which client applied it.
-    let applied = if sync == "Synced" { field("/status/sync/revision") } else { last_synced };
-    let conditions = application.pointer("/status/conditions").and_then(Value::as_array).into_iter().flatten();
-    let broken: Vec<_> = conditions.filter(|c| text(c, "/type").ends_with("Error")).map(|c| text(c, "/message")).collect();
-    let resources = application.pointer("/status/resources").and_then(Value::as_array).into_iter().flatten();
+    let field =
+        |pointer: &str| Some(text(application, pointer).to_owned()).filter(|text| !text.is_empty());
+    let (sync, health) = (
+        text(application, "/status/sync/status"),
+        text(application, "/status/health/status"),
+    );
+    let (phase, message) = (
+        text(application, "/status/operationState/phase"),
+        text(application, "/status/operationState/message"),
+    );
+    let last_synced =
+        field("/status/operationState/syncResult/revision").filter(|_| phase == "Succeeded");
+    // `Synced` means that the cluster equals `status.sync.revision`, regardless of which client
+    // applied it.
+    let applied = if sync == "Synced" {
+        field("/status/sync/revision")
+    } else {
+        last_synced
+    };
+    let conditions = application
+        .pointer("/status/conditions")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
+    let broken: Vec<_> = conditions
+        .filter(|c| text(c, "/type").ends_with("Error"))
+        .map(|c| text(c, "/message"))
+        .collect();
+    let resources = application
+        .pointer("/status/resources")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
     let differing = resources.filter(|r| text(r, "/status") == "OutOfSync");
-    let named = |r: &Value| format!("{} {}/{}", text(r, "/kind"), text(r, "/namespace"), text(r, "/name"));
-    let heals = application.pointer("/spec/syncPolicy/automated/selfHeal") == Some(&Value::Bool(true));
+    let named = |r: &Value| {
+        format!(
+            "{} {}/{}",
+            text(r, "/kind"),
+            text(r, "/namespace"),
+            text(r, "/name")
+        )
+    };
+    let heals =
+        application.pointer("/spec/syncPolicy/automated/selfHeal") == Some(&Value::Bool(true));
     let mut why = format!("sync {sync}, health {health}");
-    for words in [phase, message].into_iter().chain(broken.iter().copied()).filter(|words| !words.is_empty()) {
+    for words in [phase, message]
+        .into_iter()
+        .chain(broken.iter().copied())
+        .filter(|words| !words.is_empty())
+    {
         why += &format!(", {words}");
     }
     Delivery {

@@ -28,14 +28,36 @@ impl Flux {
     /// # Errors
     /// Returns an error if the CA file or the address cannot be used.
     pub fn new(settings: &ControllerSettings, timeout: Duration) -> Result<Self, String> {
-        let ControllerSettings { url, token_file, ca_file, application, namespace, .. } = settings;
-        let api = Api::new("Flux", url, token_file, ca_file, Credential::Bearer, timeout)?;
-        Ok(Self { api, name: application.clone(), namespace: namespace.clone() })
+        let ControllerSettings {
+            url,
+            token_file,
+            ca_file,
+            application,
+            namespace,
+            ..
+        } = settings;
+        let api = Api::new(
+            "Flux",
+            url,
+            token_file,
+            ca_file,
+            Credential::Bearer,
+            timeout,
+        )?;
+        Ok(Self {
+            api,
+            name: application.clone(),
+            namespace: namespace.clone(),
+        })
     }
 
     /// Suspends or resumes the Kustomization. Only for people; no action of Picket calls this.
     pub async fn suspend(&self, suspended: bool) -> PortResult<()> {
-        self.patch(self.kustomization()?, &json!({"spec": {"suspend": suspended}})).await
+        self.patch(
+            self.kustomization()?,
+            &json!({"spec": {"suspend": suspended}}),
+        )
+        .await
     }
 
     fn kustomization(&self) -> PortResult<Url> {
@@ -43,11 +65,15 @@ impl Flux {
     }
 
     fn object(&self, group: &str, plural: &str, namespace: &str, name: &str) -> PortResult<Url> {
-        self.api.at(&["apis", group, "v1", "namespaces", namespace, plural, name])
+        self.api
+            .at(&["apis", group, "v1", "namespaces", namespace, plural, name])
     }
 
     async fn patch(&self, url: Url, patch: &Value) -> PortResult<()> {
-        self.api.send(Method::PATCH, url, &MERGE, patch).await.map(drop)
+        self.api
+            .send(Method::PATCH, url, &MERGE, patch)
+            .await
+            .map(drop)
     }
 }
 
@@ -56,9 +82,17 @@ impl DeliveryController for Flux {
     async fn request_sync(&self, _revision: &str, at: &str) -> PortResult<()> {
         let request = json!({"metadata": {"annotations": {REQUESTED_AT: at}}});
         let kustomization = self.api.get(self.kustomization()?, &[]).await?;
-        let (kind, name) = (text(&kustomization, "/spec/sourceRef/kind"), text(&kustomization, "/spec/sourceRef/name"));
-        let namespace = Some(text(&kustomization, "/spec/sourceRef/namespace")).filter(|n| !n.is_empty()).unwrap_or(&self.namespace);
-        if kind == "GitRepository" && crate::settings::is_label(name) && crate::settings::is_label(namespace) {
+        let (kind, name) = (
+            text(&kustomization, "/spec/sourceRef/kind"),
+            text(&kustomization, "/spec/sourceRef/name"),
+        );
+        let namespace = Some(text(&kustomization, "/spec/sourceRef/namespace"))
+            .filter(|n| !n.is_empty())
+            .unwrap_or(&self.namespace);
+        if kind == "GitRepository"
+            && crate::settings::is_label(name)
+            && crate::settings::is_label(namespace)
+        {
             let source = self.object(SOURCE, "gitrepositories", namespace, name)?;
             match self.patch(source, &request).await {
                 // Without the right to annotate the source, still request the reconciliation.
@@ -82,14 +116,24 @@ fn commit_of(revision: &str) -> Option<String> {
 
 fn read(kustomization: &Value) -> Delivery {
     let suspended = kustomization.pointer("/spec/suspend") == Some(&Value::Bool(true));
-    let conditions = kustomization.pointer("/status/conditions").and_then(Value::as_array).into_iter().flatten();
+    let conditions = kustomization
+        .pointer("/status/conditions")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
     let ready = conditions.into_iter().find(|c| text(c, "/type") == "Ready");
     let status = ready.map_or("Unknown", |c| text(c, "/status"));
-    let words = ready.map(|c| format!("{}: {}", text(c, "/reason"), text(c, "/message"))).unwrap_or_default();
+    let words = ready
+        .map(|c| format!("{}: {}", text(c, "/reason"), text(c, "/message")))
+        .unwrap_or_default();
     Delivery {
         applied: commit_of(text(kustomization, "/status/lastAppliedRevision")),
         has_failed: status == "False" || suspended,
-        why: if suspended { "it is suspended".to_owned() } else { words },
+        why: if suspended {
+            "it is suspended".to_owned()
+        } else {
+            words
+        },
         out_of_sync: Vec::new(),
         // Every reconciliation restores the state of the branch.
         self_heals: !suspended,

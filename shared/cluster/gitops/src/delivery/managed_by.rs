@@ -30,11 +30,19 @@ impl fmt::Display for ManagedBy {
 #[must_use]
 pub fn managed_by(object: &Value) -> Option<ManagedBy> {
     let mark = |kind: &str, key: &str| {
-        object.get("metadata")?.get(kind)?.get(key)?.as_str().filter(|text| !text.is_empty()).map(ToOwned::to_owned)
+        object
+            .get("metadata")?
+            .get(kind)?
+            .get(key)?
+            .as_str()
+            .filter(|text| !text.is_empty())
+            .map(ToOwned::to_owned)
     };
     mark("annotations", "argocd.argoproj.io/tracking-id")
         .map(ManagedBy::ArgoCd)
-        .or_else(|| mark("labels", "kustomize.toolkit.fluxcd.io/name").map(ManagedBy::FluxKustomization))
+        .or_else(|| {
+            mark("labels", "kustomize.toolkit.fluxcd.io/name").map(ManagedBy::FluxKustomization)
+        })
         .or_else(|| mark("labels", "helm.toolkit.fluxcd.io/name").map(ManagedBy::FluxHelmRelease))
 }
 
@@ -46,11 +54,27 @@ mod tests {
     #[test]
     fn recognises_only_controller_labels() {
         let of = |metadata: Value| managed_by(&json!({"metadata": metadata}));
-        let argo = of(json!({"annotations": {"argocd.argoproj.io/tracking-id": "shop:apps/Deployment:shop/cart"}}));
-        assert_eq!(argo, Some(ManagedBy::ArgoCd("shop:apps/Deployment:shop/cart".into())));
-        assert_eq!(of(json!({"labels": {"kustomize.toolkit.fluxcd.io/name": "apps"}})), Some(ManagedBy::FluxKustomization("apps".into())));
-        assert_eq!(of(json!({"labels": {"helm.toolkit.fluxcd.io/name": "cart"}})), Some(ManagedBy::FluxHelmRelease("cart".into())));
-        assert_eq!(of(json!({"labels": {"app.kubernetes.io/instance": "shop", "app.kubernetes.io/managed-by": "Helm"}})), None);
+        let argo = of(
+            json!({"annotations": {"argocd.argoproj.io/tracking-id": "shop:apps/Deployment:shop/cart"}}),
+        );
+        assert_eq!(
+            argo,
+            Some(ManagedBy::ArgoCd("shop:apps/Deployment:shop/cart".into()))
+        );
+        assert_eq!(
+            of(json!({"labels": {"kustomize.toolkit.fluxcd.io/name": "apps"}})),
+            Some(ManagedBy::FluxKustomization("apps".into()))
+        );
+        assert_eq!(
+            of(json!({"labels": {"helm.toolkit.fluxcd.io/name": "cart"}})),
+            Some(ManagedBy::FluxHelmRelease("cart".into()))
+        );
+        assert_eq!(
+            of(
+                json!({"labels": {"app.kubernetes.io/instance": "shop", "app.kubernetes.io/managed-by": "Helm"}})
+            ),
+            None
+        );
         assert_eq!(managed_by(&json!(null)), None);
     }
 }

@@ -35,7 +35,8 @@ pub struct Delivery {
 pub trait DeliveryController: Send + Sync {
     /// Asks the controller to check the branch now. `at` must be new for each request; a
     /// repeated value has no effect.
-    fn request_sync(&self, revision: &str, at: &str) -> impl Future<Output = PortResult<()>> + Send;
+    fn request_sync(&self, revision: &str, at: &str)
+    -> impl Future<Output = PortResult<()>> + Send;
     fn delivery(&self) -> impl Future<Output = PortResult<Delivery>> + Send;
 }
 

@@ -4,7 +4,8 @@ use super::Delivery;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// An object counts as repeatedly reverted after it goes out of sync this many times within the window.
+/// An object counts as repeatedly reverted after it goes out of sync this many times within the
+/// window.
 const REVERT_THRESHOLD: usize = 3;
 /// Self-heal waits seconds to minutes between attempts.
 const WINDOW_MS: i64 = 15 * 60 * 1000;
@@ -50,10 +51,17 @@ impl SelfHealWatch {
         }
         for (name, history) in &mut self.out {
             history.is_out_of_sync = delivery.out_of_sync.contains(name);
-            history.drifted_at.retain(|at| now.since_ms(*at) <= WINDOW_MS);
+            history
+                .drifted_at
+                .retain(|at| now.since_ms(*at) <= WINDOW_MS);
         }
-        self.out.retain(|_, history| history.is_out_of_sync || !history.drifted_at.is_empty());
-        self.out.iter().filter(|(_, history)| history.drifted_at.len() >= REVERT_THRESHOLD).map(|(name, _)| name.clone()).collect()
+        self.out
+            .retain(|_, history| history.is_out_of_sync || !history.drifted_at.is_empty());
+        self.out
+            .iter()
+            .filter(|(_, history)| history.drifted_at.len() >= REVERT_THRESHOLD)
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 }
 
@@ -76,10 +84,19 @@ mod tests {
         let mut watch = SelfHealWatch::default();
         let mut said = Vec::new();
         for turn in 0..times {
-            said = watch.observe(&look(&["Deployment shop/cart"], &applied(turn), heals), Timestamp(turn * 60_000));
-            let at_work = Delivery { applied: None, ..look(&["Deployment shop/cart"], "", heals) };
+            said = watch.observe(
+                &look(&["Deployment shop/cart"], &applied(turn), heals),
+                Timestamp(turn * 60_000),
+            );
+            let at_work = Delivery {
+                applied: None,
+                ..look(&["Deployment shop/cart"], "", heals)
+            };
             watch.observe(&at_work, Timestamp(turn * 60_000 + 15_000));
-            watch.observe(&look(&[], &applied(turn), heals), Timestamp(turn * 60_000 + 30_000));
+            watch.observe(
+                &look(&[], &applied(turn), heals),
+                Timestamp(turn * 60_000 + 30_000),
+            );
         }
         said
     }
@@ -88,11 +105,22 @@ mod tests {
     fn reports_object_reverted_three_times() {
         assert!(after(2, |_| "c".into(), true).is_empty());
         assert_eq!(after(3, |_| "c".into(), true), ["Deployment shop/cart"]);
-        assert!(after(5, |turn| format!("c{turn}"), true).is_empty(), "each drift belongs to a new commit");
-        assert!(after(5, |_| "c".into(), false).is_empty(), "self-heal is off");
+        assert!(
+            after(5, |turn| format!("c{turn}"), true).is_empty(),
+            "each drift belongs to a new commit"
+        );
+        assert!(
+            after(5, |_| "c".into(), false).is_empty(),
+            "self-heal is off"
+        );
         let mut watch = SelfHealWatch::default();
         for turn in 0..10 {
-            assert!(watch.observe(&look(&["Deployment shop/cart"], "c", true), Timestamp(turn)).is_empty(), "continuous drift counts once");
+            assert!(
+                watch
+                    .observe(&look(&["Deployment shop/cart"], "c", true), Timestamp(turn))
+                    .is_empty(),
+                "continuous drift counts once"
+            );
         }
     }
 }

@@ -22,9 +22,15 @@ struct WatchedBranch {
 impl DeliveryWatch {
     /// Creates a watch from the names of branches and their controllers.
     pub(crate) fn new(deliveries: impl Iterator<Item = (String, Controller)>) -> Self {
-        let watched =
-            |(branch, controller)| WatchedBranch { branch, controller, heals: SelfHealWatch::default(), reported: BTreeSet::new() };
-        Self { watched: deliveries.map(watched).collect() }
+        let watched = |(branch, controller)| WatchedBranch {
+            branch,
+            controller,
+            heals: SelfHealWatch::default(),
+            reported: BTreeSet::new(),
+        };
+        Self {
+            watched: deliveries.map(watched).collect(),
+        }
     }
 
     /// Polls each controller once and describes problems that did not exist at the previous poll.
@@ -35,17 +41,31 @@ impl DeliveryWatch {
                 Ok(delivery) => delivery_problems(&delivery, &mut watched.heals, now),
                 Err(error) => BTreeSet::from([error.to_string()]),
             };
-            new_problems.extend(wrong.difference(&watched.reported).map(|words| format!("delivery of {}: {words}", watched.branch)));
+            new_problems.extend(
+                wrong
+                    .difference(&watched.reported)
+                    .map(|words| format!("delivery of {}: {words}", watched.branch)),
+            );
             watched.reported = wrong;
         }
         new_problems
     }
 }
 
-fn delivery_problems(delivery: &Delivery, heals: &mut SelfHealWatch, now: Timestamp) -> BTreeSet<String> {
-    let failed = delivery.has_failed.then(|| format!("stalled and needs intervention: {}", delivery.why));
+fn delivery_problems(
+    delivery: &Delivery,
+    heals: &mut SelfHealWatch,
+    now: Timestamp,
+) -> BTreeSet<String> {
+    let failed = delivery
+        .has_failed
+        .then(|| format!("stalled and needs intervention: {}", delivery.why));
     let reverted = heals.observe(delivery, now).into_iter();
-    let describe =
-        |object| format!("{object} keeps being changed in the cluster and reverted: route its namespace through git (docs/gitops.md)");
+    let describe = |object| {
+        format!(
+            "{object} keeps being changed in the cluster and reverted: route its namespace \
+             through git (docs/gitops.md)"
+        )
+    };
     reverted.map(describe).chain(failed).collect()
 }

@@ -7,7 +7,10 @@ use picket_core::ports::PortResult;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-const HEADERS: [(&str, &str); 2] = [("accept", "application/vnd.github+json"), ("x-github-api-version", "2022-11-28")];
+const HEADERS: [(&str, &str); 2] = [
+    ("accept", "application/vnd.github+json"),
+    ("x-github-api-version", "2022-11-28"),
+];
 /// Maximum number of checks per response. Picket does not merge a commit with more checks.
 const PER_PAGE: u64 = 100;
 
@@ -15,31 +18,65 @@ fn owner_and_name(project: &str) -> (&str, &str) {
     project.split_once('/').unwrap_or((project, ""))
 }
 
-pub(super) async fn request_state(api: &Api, project: &str, branch: &str, base: &str, commit: &str) -> PortResult<RequestState> {
+pub(super) async fn request_state(
+    api: &Api,
+    project: &str,
+    branch: &str,
+    base: &str,
+    commit: &str,
+) -> PortResult<RequestState> {
     let (owner, name) = owner_and_name(project);
     let mut url = api.at(&["repos", owner, name, "pulls"])?;
-    url.query_pairs_mut().append_pair("state", "all").append_pair("head", &format!("{owner}:{branch}")).append_pair("base", base);
+    url.query_pairs_mut()
+        .append_pair("state", "all")
+        .append_pair("head", &format!("{owner}:{branch}"))
+        .append_pair("base", base);
     let answer = api.get(url, &HEADERS).await?;
     // The server filters by head. Check the result again.
-    let pulls: Vec<&Value> = answer.as_array().into_iter().flatten().filter(|pull| text(pull, "/head/ref") == branch).collect();
+    let pulls: Vec<&Value> = answer
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|pull| text(pull, "/head/ref") == branch)
+        .collect();
     if let Some(open) = pulls.iter().find(|pull| text(pull, "/state") == "open") {
         return request(api, open).map(RequestState::Open);
     }
-    let closed = |pull: &&&Value| text(pull, "/head/sha") == commit && pull.get("merged_at").is_none_or(Value::is_null);
-    pulls.iter().find(closed).map_or(Ok(RequestState::None), |pull| request(api, pull).map(RequestState::Rejected))
+    let closed = |pull: &&&Value| {
+        text(pull, "/head/sha") == commit && pull.get("merged_at").is_none_or(Value::is_null)
+    };
+    pulls
+        .iter()
+        .find(closed)
+        .map_or(Ok(RequestState::None), |pull| {
+            request(api, pull).map(RequestState::Rejected)
+        })
 }
 
-pub(super) async fn open_request(api: &Api, project: &str, new_request: &NewRequest<'_>) -> PortResult<Request> {
+pub(super) async fn open_request(
+    api: &Api,
+    project: &str,
+    new_request: &NewRequest<'_>,
+) -> PortResult<Request> {
     let (owner, name) = owner_and_name(project);
     let body = json!({"title": new_request.title, "head": new_request.branch, "base": new_request.base, "body": new_request.body});
-    let answer = api.send(Method::POST, api.at(&["repos", owner, name, "pulls"])?, &HEADERS, &body).await?;
+    let answer = api
+        .send(
+            Method::POST,
+            api.at(&["repos", owner, name, "pulls"])?,
+            &HEADERS,
+            &body,
+        )
+        .await?;
     request(api, &answer)
 }
 
 pub(super) async fn close(api: &Api, project: &str, request: &Request) -> PortResult<()> {
     let (owner, name) = owner_and_name(project);
     let url = api.at(&["repos", owner, name, "pulls", &request.number.to_string()])?;
-    api.send(Method::PATCH, url, &HEADERS, &json!({"state": "closed"})).await.map(drop)
+    api.send(Method::PATCH, url, &HEADERS, &json!({"state": "closed"}))
+        .await
+        .map(drop)
 }
 
 /// Reads both check runs (of apps) and commit statuses (the older API).
@@ -47,12 +84,18 @@ pub(super) async fn checks(api: &Api, project: &str, commit: &str) -> PortResult
     let (owner, name) = owner_and_name(project);
     let page = |last: &str| {
         let mut url = api.at(&["repos", owner, name, "commits", commit, last])?;
-        url.query_pairs_mut().append_pair("per_page", &PER_PAGE.to_string());
+        url.query_pairs_mut()
+            .append_pair("per_page", &PER_PAGE.to_string());
         Ok(url)
     };
     let runs = api.get(page("check-runs")?, &HEADERS).await?;
     let statuses = api.get(page("status")?, &HEADERS).await?;
-    let count = |answer: &Value| answer.get("total_count").and_then(Value::as_u64).unwrap_or(0);
+    let count = |answer: &Value| {
+        answer
+            .get("total_count")
+            .and_then(Value::as_u64)
+            .unwrap_or(0)
+    };
     if count(&runs) > PER_PAGE || count(&statuses) > PER_PAGE {
         return Err(api.refused("the commit has more than 100 checks"));
     }
@@ -61,16 +104,30 @@ pub(super) async fn checks(api: &Api, project: &str, commit: &str) -> PortResult
 
 fn evaluate_checks(runs: &Value, statuses: &Value) -> Checks {
     let (mut seen, mut pending, mut red) = (0, Vec::new(), Vec::new());
-    for run in runs.get("check_runs").and_then(Value::as_array).into_iter().flatten() {
+    for run in runs
+        .get("check_runs")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+    {
         seen += 1;
-        let (name, status, conclusion) = (text(run, "/name"), text(run, "/status"), text(run, "/conclusion"));
+        let (name, status, conclusion) = (
+            text(run, "/name"),
+            text(run, "/status"),
+            text(run, "/conclusion"),
+        );
         match (status, conclusion) {
             ("completed", "success" | "neutral" | "skipped") => {}
             ("completed", _) => red.push(format!("{name}: {conclusion}")),
             _ => pending.push(name.to_owned()),
         }
     }
-    for status in statuses.get("statuses").and_then(Value::as_array).into_iter().flatten() {
+    for status in statuses
+        .get("statuses")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+    {
         seen += 1;
         let (name, state) = (text(status, "/context"), text(status, "/state"));
         match state {
@@ -88,6 +145,12 @@ fn evaluate_checks(runs: &Value, statuses: &Value) -> Checks {
 }
 
 fn request(api: &Api, pull: &Value) -> PortResult<Request> {
-    let number = pull.get("number").and_then(Value::as_u64).ok_or_else(|| api.unavailable("a pull request without a number"))?;
-    Ok(Request { number, url: text(pull, "/html_url").to_owned() })
+    let number = pull
+        .get("number")
+        .and_then(Value::as_u64)
+        .ok_or_else(|| api.unavailable("a pull request without a number"))?;
+    Ok(Request {
+        number,
+        url: text(pull, "/html_url").to_owned(),
+    })
 }

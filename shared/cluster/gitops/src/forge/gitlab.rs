@@ -6,41 +6,91 @@ use picket_core::ports::PortResult;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-pub(super) async fn request_state(api: &Api, project: &str, branch: &str, base: &str, commit: &str) -> PortResult<RequestState> {
+pub(super) async fn request_state(
+    api: &Api,
+    project: &str,
+    branch: &str,
+    base: &str,
+    commit: &str,
+) -> PortResult<RequestState> {
     let mut url = api.at(&["projects", project, "merge_requests"])?;
-    url.query_pairs_mut().append_pair("state", "all").append_pair("source_branch", branch).append_pair("target_branch", base);
+    url.query_pairs_mut()
+        .append_pair("state", "all")
+        .append_pair("source_branch", branch)
+        .append_pair("target_branch", base);
     let answer = api.get(url, &[]).await?;
-    let merges: Vec<&Value> = answer.as_array().into_iter().flatten().filter(|merge| text(merge, "/source_branch") == branch).collect();
-    if let Some(open) = merges.iter().find(|merge| matches!(text(merge, "/state"), "opened" | "locked")) {
+    let merges: Vec<&Value> = answer
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|merge| text(merge, "/source_branch") == branch)
+        .collect();
+    if let Some(open) = merges
+        .iter()
+        .find(|merge| matches!(text(merge, "/state"), "opened" | "locked"))
+    {
         return request(api, open).map(RequestState::Open);
     }
-    let closed = |merge: &&&Value| text(merge, "/state") == "closed" && text(merge, "/sha") == commit;
-    merges.iter().find(closed).map_or(Ok(RequestState::None), |merge| request(api, merge).map(RequestState::Rejected))
+    let closed =
+        |merge: &&&Value| text(merge, "/state") == "closed" && text(merge, "/sha") == commit;
+    merges
+        .iter()
+        .find(closed)
+        .map_or(Ok(RequestState::None), |merge| {
+            request(api, merge).map(RequestState::Rejected)
+        })
 }
 
-pub(super) async fn open_request(api: &Api, project: &str, new_request: &NewRequest<'_>) -> PortResult<Request> {
+pub(super) async fn open_request(
+    api: &Api,
+    project: &str,
+    new_request: &NewRequest<'_>,
+) -> PortResult<Request> {
     let body = json!({"source_branch": new_request.branch, "target_branch": new_request.base, "title": new_request.title, "description": new_request.body,
         "remove_source_branch": true});
-    let answer = api.send(Method::POST, api.at(&["projects", project, "merge_requests"])?, &[], &body).await?;
+    let answer = api
+        .send(
+            Method::POST,
+            api.at(&["projects", project, "merge_requests"])?,
+            &[],
+            &body,
+        )
+        .await?;
     request(api, &answer)
 }
 
 pub(super) async fn close(api: &Api, project: &str, request: &Request) -> PortResult<()> {
-    let url = api.at(&["projects", project, "merge_requests", &request.number.to_string()])?;
-    api.send(Method::PUT, url, &[], &json!({"state_event": "close"})).await.map(drop)
+    let url = api.at(&[
+        "projects",
+        project,
+        "merge_requests",
+        &request.number.to_string(),
+    ])?;
+    api.send(Method::PUT, url, &[], &json!({"state_event": "close"}))
+        .await
+        .map(drop)
 }
 
 /// Returns the result of the commit's newest pipeline.
 pub(super) async fn checks(api: &Api, project: &str, commit: &str) -> PortResult<Checks> {
     let mut url = api.at(&["projects", project, "pipelines"])?;
-    url.query_pairs_mut().append_pair("sha", commit).append_pair("order_by", "id").append_pair("sort", "desc").append_pair("per_page", "1");
+    url.query_pairs_mut()
+        .append_pair("sha", commit)
+        .append_pair("order_by", "id")
+        .append_pair("sort", "desc")
+        .append_pair("per_page", "1");
     let answer = api.get(url, &[]).await?;
     Ok(evaluate_checks(answer.get(0)))
 }
 
 fn evaluate_checks(pipeline: Option<&Value>) -> Checks {
-    let Some(pipeline) = pipeline else { return Checks::Pending("no pipeline has begun".to_owned()) };
-    let (id, status) = (pipeline.get("id").cloned().unwrap_or_default(), text(pipeline, "/status"));
+    let Some(pipeline) = pipeline else {
+        return Checks::Pending("no pipeline has begun".to_owned());
+    };
+    let (id, status) = (
+        pipeline.get("id").cloned().unwrap_or_default(),
+        text(pipeline, "/status"),
+    );
     let summary = format!("pipeline {id}: {status}");
     match status {
         "success" => Checks::Passed,
@@ -51,6 +101,12 @@ fn evaluate_checks(pipeline: Option<&Value>) -> Checks {
 }
 
 fn request(api: &Api, merge: &Value) -> PortResult<Request> {
-    let number = merge.get("iid").and_then(Value::as_u64).ok_or_else(|| api.unavailable("a merge request without a number"))?;
-    Ok(Request { number, url: text(merge, "/web_url").to_owned() })
+    let number = merge
+        .get("iid")
+        .and_then(Value::as_u64)
+        .ok_or_else(|| api.unavailable("a merge request without a number"))?;
+    Ok(Request {
+        number,
+        url: text(merge, "/web_url").to_owned(),
+    })
 }

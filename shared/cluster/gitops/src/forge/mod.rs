@@ -72,8 +72,20 @@ impl Forge {
             ForgeKind::GitHub => ("GitHub", Credential::Bearer),
             ForgeKind::GitLab => ("GitLab", Credential::PrivateToken),
         };
-        let api = Api::new(what, &settings.api_url, &settings.token_file, &settings.ca_file, credential, timeout)?;
-        Ok(Some(Self { api, kind: settings.kind, project: settings.project.clone(), require_checks: settings.require_checks }))
+        let api = Api::new(
+            what,
+            &settings.api_url,
+            &settings.token_file,
+            &settings.ca_file,
+            credential,
+            timeout,
+        )?;
+        Ok(Some(Self {
+            api,
+            kind: settings.kind,
+            project: settings.project.clone(),
+            require_checks: settings.require_checks,
+        }))
     }
 
     /// Returns the open request for the branch, and opens one if there is none.
@@ -81,18 +93,33 @@ impl Forge {
     /// # Errors
     /// `Refused` if a person closed the request for this commit.
     pub(crate) async fn request(&self, new_request: &NewRequest<'_>) -> PortResult<Request> {
-        match self.request_state(new_request.branch, new_request.base, new_request.commit).await? {
+        match self
+            .request_state(new_request.branch, new_request.base, new_request.commit)
+            .await?
+        {
             RequestState::Open(request) => Ok(request),
-            RequestState::Rejected(request) => Err(self.api.refused(&format!("the request {} was closed without merging", request.url))),
-            RequestState::None if self.kind == ForgeKind::GitLab => gitlab::open_request(&self.api, &self.project, new_request).await,
+            RequestState::Rejected(request) => Err(self.api.refused(&format!(
+                "the request {} was closed without merging",
+                request.url
+            ))),
+            RequestState::None if self.kind == ForgeKind::GitLab => {
+                gitlab::open_request(&self.api, &self.project, new_request).await
+            }
             RequestState::None => github::open_request(&self.api, &self.project, new_request).await,
         }
     }
 
     /// Returns the state of the requests for the branch.
-    pub(crate) async fn request_state(&self, branch: &str, base: &str, commit: &str) -> PortResult<RequestState> {
+    pub(crate) async fn request_state(
+        &self,
+        branch: &str,
+        base: &str,
+        commit: &str,
+    ) -> PortResult<RequestState> {
         match self.kind {
-            ForgeKind::GitLab => gitlab::request_state(&self.api, &self.project, branch, base, commit).await,
+            ForgeKind::GitLab => {
+                gitlab::request_state(&self.api, &self.project, branch, base, commit).await
+            }
             _ => github::request_state(&self.api, &self.project, branch, base, commit).await,
         }
     }

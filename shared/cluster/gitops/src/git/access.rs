@@ -7,8 +7,7 @@ use std::path::Path;
 
 /// A script that answers git's prompts for the user name and the password. It reads the password
 /// from the token's file and contains no secret itself.
-const ASKPASS: &str =
-    "#!/bin/sh\ncase \"$1\" in\n  Username*) printf '%s\\n' \"$PICKET_GIT_USER\" ;;\n  *) cat \"$PICKET_GIT_TOKEN_FILE\" ;;\nesac\n";
+const ASKPASS: &str = "#!/bin/sh\ncase \"$1\" in\n  Username*) printf '%s\\n' \"$PICKET_GIT_USER\" ;;\n  *) cat \"$PICKET_GIT_TOKEN_FILE\" ;;\nesac\n";
 
 /// Environment variables that give git access to one repository.
 #[derive(Clone, Debug, Default)]
@@ -18,12 +17,22 @@ pub(crate) struct Access {
 
 impl Access {
     /// Creates the variables from validated settings. Writes the password script to `folder`.
-    pub(crate) fn of(entry: &GitOpsEntry, transport: Transport, folder: &Path) -> std::io::Result<Self> {
-        let mut variables = vec![("GIT_ALLOW_PROTOCOL".to_owned(), transport.as_str().to_owned())];
+    pub(crate) fn of(
+        entry: &GitOpsEntry,
+        transport: Transport,
+        folder: &Path,
+    ) -> std::io::Result<Self> {
+        let mut variables = vec![(
+            "GIT_ALLOW_PROTOCOL".to_owned(),
+            transport.as_str().to_owned(),
+        )];
         match transport {
             Transport::File => {}
             Transport::Ssh => {
-                variables.push(("GIT_SSH_COMMAND".to_owned(), ssh_command(&entry.ssh_key_file, &entry.known_hosts_file)));
+                variables.push((
+                    "GIT_SSH_COMMAND".to_owned(),
+                    ssh_command(&entry.ssh_key_file, &entry.known_hosts_file),
+                ));
                 variables.push(("GIT_SSH_VARIANT".to_owned(), "ssh".to_owned()));
             }
             Transport::Https => {
@@ -31,7 +40,10 @@ impl Access {
                 write_program(&program)?;
                 variables.push(("GIT_ASKPASS".to_owned(), program.display().to_string()));
                 variables.push(("PICKET_GIT_USER".to_owned(), entry.https_user.clone()));
-                variables.push(("PICKET_GIT_TOKEN_FILE".to_owned(), entry.https_token_file.clone()));
+                variables.push((
+                    "PICKET_GIT_TOKEN_FILE".to_owned(),
+                    entry.https_token_file.clone(),
+                ));
                 if !entry.https_ca_file.is_empty() {
                     variables.push(("GIT_SSL_CAINFO".to_owned(), entry.https_ca_file.clone()));
                 }
@@ -41,7 +53,9 @@ impl Access {
     }
 
     pub(crate) fn variables(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.variables.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+        self.variables
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()))
     }
 }
 
@@ -56,14 +70,22 @@ fn ssh_command(key: &str, known_hosts: &str) -> String {
         "GlobalKnownHostsFile=/dev/null",
         "ConnectTimeout=5",
     ];
-    let options: String = options.iter().map(|option| format!(" -o {option}")).collect();
+    let options: String = options
+        .iter()
+        .map(|option| format!(" -o {option}"))
+        .collect();
     format!("ssh -F /dev/null -i '{key}'{options} -o UserKnownHostsFile='\"{known_hosts}\"'")
 }
 
 fn write_program(at: &Path) -> std::io::Result<()> {
     // Write to a new file and rename it, because a running script must not be modified.
     let fresh = at.with_extension("new");
-    let mut file = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o700).open(&fresh)?;
+    let mut file = std::fs::OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o700)
+        .open(&fresh)?;
     file.write_all(ASKPASS.as_bytes())?;
     drop(file);
     std::fs::rename(&fresh, at)
@@ -80,14 +102,26 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let token_file = folder.path().join("the token");
         std::fs::write(&token_file, "s3cret\n").unwrap();
-        let entry =
-            GitOpsEntry { https_user: "picket-bot".into(), https_token_file: token_file.display().to_string(), ..GitOpsEntry::default() };
+        let entry = GitOpsEntry {
+            https_user: "picket-bot".into(),
+            https_token_file: token_file.display().to_string(),
+            ..GitOpsEntry::default()
+        };
         let access = Access::of(&entry, Transport::Https, folder.path()).unwrap();
         assert!(!format!("{access:?}").contains("s3cret"));
         let git = Git::new(folder.path().to_owned(), access, Duration::from_secs(10));
         let asked = b"protocol=https\nhost=git.example.com\n\n";
-        let output = git.output(Run { input: Some(asked), ..Run::of(&["credential", "fill"]) }).await.unwrap();
+        let output = git
+            .output(Run {
+                input: Some(asked),
+                ..Run::of(&["credential", "fill"])
+            })
+            .await
+            .unwrap();
         let output = String::from_utf8(output).unwrap();
-        assert!(output.contains("username=picket-bot\n") && output.contains("password=s3cret\n"), "{output}");
+        assert!(
+            output.contains("username=picket-bot\n") && output.contains("password=s3cret\n"),
+            "{output}"
+        );
     }
 }

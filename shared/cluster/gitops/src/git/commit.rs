@@ -40,7 +40,11 @@ pub(crate) struct NewCommit<'a> {
 
 impl Mirror {
     /// Creates the commit in the local copy, without pushing it.
-    pub(crate) async fn create_commit(&self, new: &NewCommit<'_>, author: &Author) -> PortResult<String> {
+    pub(crate) async fn create_commit(
+        &self,
+        new: &NewCommit<'_>,
+        author: &Author,
+    ) -> PortResult<String> {
         let tree = self.tree(new.base, new.changes).await?;
         let date = format!("@{} +0000", new.at.0.div_euclid(1000));
         let variables = vec![
@@ -58,11 +62,22 @@ impl Mirror {
         let mut settings = Vec::new();
         if let Some(key) = &author.signing_key_file {
             args.push("-S");
-            settings = vec!["gpg.format=ssh".to_owned(), format!("user.signingKey={key}")];
+            settings = vec![
+                "gpg.format=ssh".to_owned(),
+                format!("user.signingKey={key}"),
+            ];
         }
         args.extend(["-F", "-"]);
-        let run = Run { settings, args, input: Some(new.message.as_bytes()), variables };
-        self.git().line(run).await.map_err(|failure| self.failed(failure))
+        let run = Run {
+            settings,
+            args,
+            input: Some(new.message.as_bytes()),
+            variables,
+        };
+        self.git()
+            .line(run)
+            .await
+            .map_err(|failure| self.failed(failure))
     }
 
     /// Creates the tree of `base` with the changes applied.
@@ -70,24 +85,52 @@ impl Mirror {
         let failed = |failure| self.failed(failure);
         let whole = format!("{base}^{{tree}}");
         if changes.is_empty() {
-            return self.git().line(Run::of(&["rev-parse", "--verify", "--end-of-options", &whole])).await.map_err(failed);
+            return self
+                .git()
+                .line(Run::of(&[
+                    "rev-parse",
+                    "--verify",
+                    "--end-of-options",
+                    &whole,
+                ]))
+                .await
+                .map_err(failed);
         }
         let folder = tempfile::Builder::new()
             .prefix("index-")
             .tempdir_in(self.git().folder())
-            .map_err(|e| PortError::Unavailable { what: format!("a folder in {}", self.git().folder().display()), why: e.to_string() })?;
+            .map_err(|e| PortError::Unavailable {
+                what: format!("a folder in {}", self.git().folder().display()),
+                why: e.to_string(),
+            })?;
         let index = folder.path().join("index").display().to_string();
-        let with_index = |args: &[&'static str]| Run { variables: vec![("GIT_INDEX_FILE", index.clone())], ..Run::of(args) };
-        let read = Run { args: vec!["read-tree", &whole], variables: vec![("GIT_INDEX_FILE", index.clone())], ..Run::default() };
+        let with_index = |args: &[&'static str]| Run {
+            variables: vec![("GIT_INDEX_FILE", index.clone())],
+            ..Run::of(args)
+        };
+        let read = Run {
+            args: vec!["read-tree", &whole],
+            variables: vec![("GIT_INDEX_FILE", index.clone())],
+            ..Run::default()
+        };
         self.git().output(read).await.map_err(failed)?;
         let mut lines = Vec::new();
         for change in changes {
-            let run = Run { input: Some(change.text.as_bytes()), ..Run::of(&["hash-object", "-w", "-t", "blob", "--stdin"]) };
+            let run = Run {
+                input: Some(change.text.as_bytes()),
+                ..Run::of(&["hash-object", "-w", "-t", "blob", "--stdin"])
+            };
             let blob = self.git().line(run).await.map_err(failed)?;
             lines.extend(format!("{} {blob}\t{}\0", change.mode, change.path).into_bytes());
         }
-        let write = Run { input: Some(&lines), ..with_index(&["update-index", "-z", "--add", "--index-info"]) };
+        let write = Run {
+            input: Some(&lines),
+            ..with_index(&["update-index", "-z", "--add", "--index-info"])
+        };
         self.git().output(write).await.map_err(failed)?;
-        self.git().line(with_index(&["write-tree"])).await.map_err(failed)
+        self.git()
+            .line(with_index(&["write-tree"]))
+            .await
+            .map_err(failed)
     }
 }

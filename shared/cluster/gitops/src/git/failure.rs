@@ -38,12 +38,23 @@ const NO_BRANCH: &str = "couldn't find remote ref";
 pub(crate) fn port_error(what: &str, failure: Failure) -> PortError {
     let what = what.to_owned();
     match failure {
-        Failure::NotStarted(why) | Failure::BrokenPipe(why) => PortError::Unavailable { what: "the git program".to_owned(), why },
-        Failure::Timeout => PortError::Unavailable { what, why: "git timed out".to_owned() },
+        Failure::NotStarted(why) | Failure::BrokenPipe(why) => PortError::Unavailable {
+            what: "the git program".to_owned(),
+            why,
+        },
+        Failure::Timeout => PortError::Unavailable {
+            what,
+            why: "git timed out".to_owned(),
+        },
         Failure::OutputTooLarge => PortError::refused(what, "git's output exceeds the size limit"),
         Failure::Exited { stderr, .. } if is_no_branch(&stderr) => PortError::NotFound { what },
-        Failure::Exited { stderr, .. } if is_not_allowed(&stderr) => PortError::refused(what, stderr),
-        Failure::Exited { code, stderr } => PortError::Unavailable { what, why: format!("{stderr} (exit code {code})") },
+        Failure::Exited { stderr, .. } if is_not_allowed(&stderr) => {
+            PortError::refused(what, stderr)
+        }
+        Failure::Exited { code, stderr } => PortError::Unavailable {
+            what,
+            why: format!("{stderr} (exit code {code})"),
+        },
     }
 }
 
@@ -63,11 +74,34 @@ mod tests {
 
     #[test]
     fn maps_git_messages_to_errors() {
-        let output = |stderr: &str| port_error("fetch", Failure::Exited { code: 128, stderr: stderr.to_owned() });
-        assert!(matches!(output("fatal: couldn't find remote ref refs/heads/main"), PortError::NotFound { .. }));
-        assert!(matches!(output("git@host: Permission denied (publickey)."), PortError::Refused { .. }));
-        assert!(matches!(output("Host key verification failed."), PortError::Refused { .. }));
-        assert!(matches!(output("fatal: Could not read from remote repository."), PortError::Unavailable { .. }));
-        assert!(matches!(port_error("fetch", Failure::Timeout), PortError::Unavailable { .. }));
+        let output = |stderr: &str| {
+            port_error(
+                "fetch",
+                Failure::Exited {
+                    code: 128,
+                    stderr: stderr.to_owned(),
+                },
+            )
+        };
+        assert!(matches!(
+            output("fatal: couldn't find remote ref refs/heads/main"),
+            PortError::NotFound { .. }
+        ));
+        assert!(matches!(
+            output("git@host: Permission denied (publickey)."),
+            PortError::Refused { .. }
+        ));
+        assert!(matches!(
+            output("Host key verification failed."),
+            PortError::Refused { .. }
+        ));
+        assert!(matches!(
+            output("fatal: Could not read from remote repository."),
+            PortError::Unavailable { .. }
+        ));
+        assert!(matches!(
+            port_error("fetch", Failure::Timeout),
+            PortError::Unavailable { .. }
+        ));
     }
 }

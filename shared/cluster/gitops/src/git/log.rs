@@ -41,36 +41,96 @@ pub(crate) struct Query<'a> {
 impl Mirror {
     /// Returns the commits, newest first.
     pub(crate) async fn commits(&self, query: Query<'_>) -> PortResult<Vec<Commit>> {
-        let range = query.since.map_or_else(|| query.until.to_owned(), |since| format!("{since}..{}", query.until));
+        let range = query.since.map_or_else(
+            || query.until.to_owned(),
+            |since| format!("{since}..{}", query.until),
+        );
         let max = format!("--max-count={}", query.max);
         let containing = query.containing.map(|text| format!("--grep={text}"));
-        let signature = if query.allowed_signers.is_some() { "%G?" } else { "-" };
+        let signature = if query.allowed_signers.is_some() {
+            "%G?"
+        } else {
+            "-"
+        };
         let format = format!("--format=tformat:%H%n%P%n%T%n%ae%n%ce%n%ct%n{signature}%n%B");
-        let mut args = vec!["log", "-z", "--no-color", "--no-show-signature", "--encoding=UTF-8", "--fixed-strings", &format, &max];
+        let mut args = vec![
+            "log",
+            "-z",
+            "--no-color",
+            "--no-show-signature",
+            "--encoding=UTF-8",
+            "--fixed-strings",
+            &format,
+            &max,
+        ];
         args.extend(containing.as_deref());
         if query.path.is_some() {
             args.push("--first-parent");
         }
         args.extend(["--end-of-options", &range, "--"]);
         args.extend(query.path);
-        let settings = query.allowed_signers.map(|file| vec![format!("gpg.ssh.allowedSignersFile={file}")]).unwrap_or_default();
-        let output = self.git().output(Run { settings, ..Run::of(&args) }).await.map_err(|failure| self.failed(failure))?;
+        let settings = query
+            .allowed_signers
+            .map(|file| vec![format!("gpg.ssh.allowedSignersFile={file}")])
+            .unwrap_or_default();
+        let output = self
+            .git()
+            .output(Run {
+                settings,
+                ..Run::of(&args)
+            })
+            .await
+            .map_err(|failure| self.failed(failure))?;
         let text = String::from_utf8_lossy(&output);
-        text.split('\0').filter(|record| !record.trim().is_empty()).map(|record| self.read(record)).collect()
+        text.split('\0')
+            .filter(|record| !record.trim().is_empty())
+            .map(|record| self.read(record))
+            .collect()
     }
 
-    pub(crate) async fn commit_of(&self, id: &str, allowed_signers: Option<&str>) -> PortResult<Commit> {
-        let query = Query { until: id, since: None, containing: None, path: None, max: 1, allowed_signers };
-        self.commits(query).await?.into_iter().next().ok_or_else(|| PortError::NotFound { what: format!("commit {id}") })
+    pub(crate) async fn commit_of(
+        &self,
+        id: &str,
+        allowed_signers: Option<&str>,
+    ) -> PortResult<Commit> {
+        let query = Query {
+            until: id,
+            since: None,
+            containing: None,
+            path: None,
+            max: 1,
+            allowed_signers,
+        };
+        self.commits(query)
+            .await?
+            .into_iter()
+            .next()
+            .ok_or_else(|| PortError::NotFound {
+                what: format!("commit {id}"),
+            })
     }
 
     fn read(&self, record: &str) -> PortResult<Commit> {
         let mut lines = record.splitn(8, '\n');
         let mut next = || lines.next().unwrap_or_default().to_owned();
-        let (id, parents, tree, author, committer, at, signature) = (next(), next(), next(), next(), next(), next(), next());
-        let at_s =
-            at.parse().map_err(|_| self.failed(Failure::Exited { code: 0, stderr: "cannot parse the output of `git log`".to_owned() }))?;
+        let (id, parents, tree, author, committer, at, signature) =
+            (next(), next(), next(), next(), next(), next(), next());
+        let at_s = at.parse().map_err(|_| {
+            self.failed(Failure::Exited {
+                code: 0,
+                stderr: "cannot parse the output of `git log`".to_owned(),
+            })
+        })?;
         let parents = parents.split_whitespace().map(ToOwned::to_owned).collect();
-        Ok(Commit { id, parents, tree, author, committer, at_s, is_signed: signature == "G", message: next().trim_end().to_owned() })
+        Ok(Commit {
+            id,
+            parents,
+            tree,
+            author,
+            committer,
+            at_s,
+            is_signed: signature == "G",
+            message: next().trim_end().to_owned(),
+        })
     }
 }

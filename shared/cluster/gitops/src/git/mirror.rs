@@ -10,7 +10,12 @@ const HEAD: &str = "refs/picket/head";
 const REQUESTS: &str = "refs/picket/requests/";
 /// Lock files that remain if git is killed. It is safe to delete them, because no other
 /// process uses the directory.
-const LOCKS: [&str; 4] = ["refs/picket/head.lock", "packed-refs.lock", "shallow.lock", "config.lock"];
+const LOCKS: [&str; 4] = [
+    "refs/picket/head.lock",
+    "packed-refs.lock",
+    "shallow.lock",
+    "config.lock",
+];
 
 /// The local copy of one branch of one repository.
 #[derive(Debug)]
@@ -24,7 +29,12 @@ pub(crate) struct Mirror {
 impl Mirror {
     /// Creates the value without accessing the repository.
     pub(crate) fn new(git: Git, url: String, branch: String) -> Self {
-        Self { git, url, branch, busy: Mutex::new(()) }
+        Self {
+            git,
+            url,
+            branch,
+            busy: Mutex::new(()),
+        }
     }
 
     /// Names the branch and its repository, for messages.
@@ -60,12 +70,26 @@ impl Mirror {
         self.ensure_initialized().await?;
         let branch = format!("+{}:{HEAD}", self.reference());
         let all_requests = format!("+refs/heads/{requests}*:{REQUESTS}*");
-        let mut args = vec!["fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--prune", "--", &self.url, &branch];
+        let mut args = vec![
+            "fetch",
+            "--quiet",
+            "--no-tags",
+            "--no-write-fetch-head",
+            "--prune",
+            "--",
+            &self.url,
+            &branch,
+        ];
         if !requests.is_empty() {
             args.push(&all_requests);
         }
-        self.git.output(Run::of(&args)).await.map_err(|failure| self.failed(failure))?;
-        self.resolve(HEAD).await?.ok_or_else(|| PortError::NotFound { what: self.name() })
+        self.git
+            .output(Run::of(&args))
+            .await
+            .map_err(|failure| self.failed(failure))?;
+        self.resolve(HEAD)
+            .await?
+            .ok_or_else(|| PortError::NotFound { what: self.name() })
     }
 
     /// Returns the head of a request branch as of the last fetch. `name`
@@ -75,8 +99,18 @@ impl Mirror {
     }
 
     async fn resolve(&self, reference: &str) -> PortResult<Option<String>> {
-        let run = Run::of(&["rev-parse", "--verify", "--quiet", "--end-of-options", reference]);
-        let ended = self.git.run(run).await.map_err(|failure| self.failed(failure))?;
+        let run = Run::of(&[
+            "rev-parse",
+            "--verify",
+            "--quiet",
+            "--end-of-options",
+            reference,
+        ]);
+        let ended = self
+            .git
+            .run(run)
+            .await
+            .map_err(|failure| self.failed(failure))?;
         let id = String::from_utf8_lossy(&ended.stdout).trim().to_owned();
         Ok(is_object_id(&id).then_some(id))
     }
@@ -87,7 +121,11 @@ impl Mirror {
             return Ok(false);
         }
         let kind = format!("{commit}^{{commit}}");
-        let ended = self.git.run(Run::of(&["cat-file", "-e", &kind])).await.map_err(|failure| self.failed(failure))?;
+        let ended = self
+            .git
+            .run(Run::of(&["cat-file", "-e", &kind]))
+            .await
+            .map_err(|failure| self.failed(failure))?;
         Ok(ended.code == 0)
     }
 
@@ -97,13 +135,18 @@ impl Mirror {
         if !is_object_id(older) || !is_object_id(newer) || !self.exists() {
             return Ok(false);
         }
-        let ended = self.git.run(Run::of(&["merge-base", "--is-ancestor", older, newer])).await;
+        let ended = self
+            .git
+            .run(Run::of(&["merge-base", "--is-ancestor", older, newer]))
+            .await;
         match ended.map_err(|failure| self.failed(failure))? {
             ended if ended.code == 0 => Ok(true),
             ended if ended.code == 1 => Ok(false),
-            ended if self.has_commit(older).await? && self.has_commit(newer).await? => {
-                Err(self.failed(Failure::Exited { code: ended.code, stderr: ended.stderr }))
-            }
+            ended if self.has_commit(older).await? && self.has_commit(newer).await? => Err(self
+                .failed(Failure::Exited {
+                    code: ended.code,
+                    stderr: ended.stderr,
+                })),
             _ => Ok(false),
         }
     }
@@ -116,7 +159,10 @@ impl Mirror {
     /// Initialises the repository if needed and removes locks left by a killed run.
     async fn ensure_initialized(&self) -> PortResult<()> {
         let folder = self.git.folder();
-        let damaged = |e: std::io::Error| PortError::Unavailable { what: format!("{}", folder.display()), why: e.to_string() };
+        let damaged = |e: std::io::Error| PortError::Unavailable {
+            what: format!("{}", folder.display()),
+            why: e.to_string(),
+        };
         tokio::fs::create_dir_all(folder).await.map_err(damaged)?;
         for lock in LOCKS {
             match tokio::fs::remove_file(folder.join(lock)).await {
@@ -125,8 +171,17 @@ impl Mirror {
             }
         }
         if !self.exists() {
-            let run = Run::of(&["init", "--quiet", "--bare", "--template=", "--object-format=sha1"]);
-            self.git.output(run).await.map_err(|failure| self.failed(failure))?;
+            let run = Run::of(&[
+                "init",
+                "--quiet",
+                "--bare",
+                "--template=",
+                "--object-format=sha1",
+            ]);
+            self.git
+                .output(run)
+                .await
+                .map_err(|failure| self.failed(failure))?;
         }
         Ok(())
     }

@@ -21,5 +21,8 @@ pub(crate) use tree::{Entry, File};
 
 /// Returns true if the text is a full object id (SHA-1), which is safe as an argument.
 pub(crate) fn is_object_id(text: &str) -> bool {
-    text.len() == 40 && text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
+    text.len() == 40
+        && text
+            .bytes()
+            .all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
 }

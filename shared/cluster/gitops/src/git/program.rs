@@ -50,7 +50,10 @@ pub(crate) struct Run<'a> {
 impl<'a> Run<'a> {
     /// Creates a run with only these arguments.
     pub(crate) fn of(args: &[&'a str]) -> Self {
-        Self { args: args.to_vec(), ..Self::default() }
+        Self {
+            args: args.to_vec(),
+            ..Self::default()
+        }
     }
 }
 
@@ -67,7 +70,11 @@ pub(crate) struct RunOutput {
 impl Git {
     /// `folder` is the bare repository. Each run must finish within `timeout`.
     pub(crate) const fn new(folder: PathBuf, access: Access, timeout: Duration) -> Self {
-        Self { folder, access, timeout }
+        Self {
+            folder,
+            access,
+            timeout,
+        }
     }
 
     pub(crate) fn folder(&self) -> &Path {
@@ -76,9 +83,17 @@ impl Git {
 
     /// Runs git and returns its result, whatever the exit code.
     pub(crate) async fn run(&self, run: Run<'_>) -> Result<RunOutput, Failure> {
-        let mut child = self.command(&run).spawn().map_err(|e| Failure::NotStarted(e.to_string()))?;
+        let mut child = self
+            .command(&run)
+            .spawn()
+            .map_err(|e| Failure::NotStarted(e.to_string()))?;
         let _group = ProcessGroup::of(&child);
-        match tokio::time::timeout(self.timeout, finish(&mut child, run.input.unwrap_or_default())).await {
+        match tokio::time::timeout(
+            self.timeout,
+            finish(&mut child, run.input.unwrap_or_default()),
+        )
+        .await
+        {
             Ok(ended) => ended,
             Err(_) => Err(Failure::Timeout),
         }
@@ -87,29 +102,58 @@ impl Git {
     /// Runs git and returns its output. A non-zero exit code is an error.
     pub(crate) async fn output(&self, run: Run<'_>) -> Result<Vec<u8>, Failure> {
         let ended = self.run(run).await?;
-        if ended.code == 0 { Ok(ended.stdout) } else { Err(Failure::Exited { code: ended.code, stderr: ended.stderr }) }
+        if ended.code == 0 {
+            Ok(ended.stdout)
+        } else {
+            Err(Failure::Exited {
+                code: ended.code,
+                stderr: ended.stderr,
+            })
+        }
     }
 
     /// Same as [`Git::output`], but returns text without the final line break.
     pub(crate) async fn line(&self, run: Run<'_>) -> Result<String, Failure> {
         let output = self.output(run).await?;
-        Ok(String::from_utf8_lossy(&output).trim_end_matches('\n').to_owned())
+        Ok(String::from_utf8_lossy(&output)
+            .trim_end_matches('\n')
+            .to_owned())
     }
 
     fn command(&self, run: &Run<'_>) -> Command {
         let mut command = Command::new("git");
-        command.env_clear().current_dir(&self.folder).kill_on_drop(true).process_group(0);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+            .env_clear()
+            .current_dir(&self.folder)
+            .kill_on_drop(true)
+            .process_group(0);
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         for name in INHERITED_ENV {
             if let Some(value) = std::env::var_os(name) {
                 command.env(name, value);
             }
         }
-        command.env("HOME", &self.folder).env("GIT_DIR", &self.folder);
-        command.env("GIT_CONFIG_GLOBAL", "/dev/null").env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_TERMINAL_PROMPT", "0");
-        command.env("GIT_LITERAL_PATHSPECS", "1").env("GIT_NO_REPLACE_OBJECTS", "1").env("LC_ALL", "C");
-        command.envs(self.access.variables()).envs(run.variables.iter().map(|(name, value)| (name, value)));
-        for setting in FORCED_CONFIG.into_iter().chain(run.settings.iter().map(String::as_str)) {
+        command
+            .env("HOME", &self.folder)
+            .env("GIT_DIR", &self.folder);
+        command
+            .env("GIT_CONFIG_GLOBAL", "/dev/null")
+            .env("GIT_CONFIG_NOSYSTEM", "1")
+            .env("GIT_TERMINAL_PROMPT", "0");
+        command
+            .env("GIT_LITERAL_PATHSPECS", "1")
+            .env("GIT_NO_REPLACE_OBJECTS", "1")
+            .env("LC_ALL", "C");
+        command
+            .envs(self.access.variables())
+            .envs(run.variables.iter().map(|(name, value)| (name, value)));
+        for setting in FORCED_CONFIG
+            .into_iter()
+            .chain(run.settings.iter().map(String::as_str))
+        {
             command.args(["-c", setting]);
         }
         command.args(&run.args);
@@ -119,7 +163,8 @@ impl Git {
 
 async fn finish(child: &mut Child, input: &[u8]) -> Result<RunOutput, Failure> {
     let broken = |e: std::io::Error| Failure::BrokenPipe(e.to_string());
-    let (mut stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+    let (mut stdin, stdout, stderr) =
+        (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let write = async {
         if let Some(mut stdin) = stdin.take() {
             // Git may exit before it has read everything. The exit code reports failures.
@@ -129,14 +174,20 @@ async fn finish(child: &mut Child, input: &[u8]) -> Result<RunOutput, Failure> {
     let read = async {
         let mut output = Vec::new();
         if let Some(stdout) = stdout {
-            stdout.take(OUTPUT_MAX_BYTES + 1).read_to_end(&mut output).await?;
+            stdout
+                .take(OUTPUT_MAX_BYTES + 1)
+                .read_to_end(&mut output)
+                .await?;
         }
         Ok::<_, std::io::Error>(output)
     };
     let listen = async {
         let mut error_output = Vec::new();
         if let Some(mut stderr) = stderr {
-            (&mut stderr).take(STDERR_MAX_BYTES).read_to_end(&mut error_output).await?;
+            (&mut stderr)
+                .take(STDERR_MAX_BYTES)
+                .read_to_end(&mut error_output)
+                .await?;
             tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await?;
         }
         Ok::<_, std::io::Error>(error_output)
@@ -151,14 +202,23 @@ async fn finish(child: &mut Child, input: &[u8]) -> Result<RunOutput, Failure> {
         return Err(Failure::OutputTooLarge);
     }
     let status = child.wait().await.map_err(broken)?;
-    Ok(RunOutput { code: status.code().unwrap_or(-1), stdout, stderr: printable(&error_output) })
+    Ok(RunOutput {
+        code: status.code().unwrap_or(-1),
+        stdout,
+        stderr: printable(&error_output),
+    })
 }
 
 /// Joins the lines and removes control characters.
 fn printable(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text);
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    lines.collect::<Vec<_>>().join("; ").chars().filter(|c| !c.is_control()).collect()
+    lines
+        .collect::<Vec<_>>()
+        .join("; ")
+        .chars()
+        .filter(|c| !c.is_control())
+        .collect()
 }
 
 /// Terminates the process group when dropped, including git's helpers such as ssh, even if the
@@ -168,7 +228,12 @@ struct ProcessGroup(Option<Pid>);
 
 impl ProcessGroup {
     fn of(child: &Child) -> Self {
-        Self(child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw))
+        Self(
+            child
+                .id()
+                .and_then(|id| i32::try_from(id).ok())
+                .map(Pid::from_raw),
+        )
     }
 }
 

@@ -42,16 +42,40 @@ impl Mirror {
     /// # Errors
     /// `Conflict` if the branch is in another state, `Refused` if the server rejects the push,
     /// `Timeout` if the outcome is unknown.
-    pub(crate) async fn push(&self, reference: &str, commit: Option<&str>, lease: Lease<'_>) -> PortResult<()> {
+    pub(crate) async fn push(
+        &self,
+        reference: &str,
+        commit: Option<&str>,
+        lease: Lease<'_>,
+    ) -> PortResult<()> {
         let expected = match lease {
             Lease::At(commit) => commit,
             Lease::Absent => "",
         };
         let lease = format!("--force-with-lease={reference}:{expected}");
         let what = format!("{}:{reference}", commit.unwrap_or_default());
-        let run = Run::of(&["push", "--porcelain", "--no-verify", "--no-signed", &lease, "--", self.url(), &what]);
-        let ended = self.git().run(run).await.map_err(|failure| transport_error(&self.name(), failure))?;
-        outcome(&self.name(), reference, ended.code, &String::from_utf8_lossy(&ended.stdout), &ended.stderr)
+        let run = Run::of(&[
+            "push",
+            "--porcelain",
+            "--no-verify",
+            "--no-signed",
+            &lease,
+            "--",
+            self.url(),
+            &what,
+        ]);
+        let ended = self
+            .git()
+            .run(run)
+            .await
+            .map_err(|failure| transport_error(&self.name(), failure))?;
+        outcome(
+            &self.name(),
+            reference,
+            ended.code,
+            &String::from_utf8_lossy(&ended.stdout),
+            &ended.stderr,
+        )
     }
 
     /// Checks with a dry run that the credentials allow pushing. Branch protection rules
@@ -61,11 +85,23 @@ impl Mirror {
     /// `Refused` if the credentials do not allow it.
     pub(crate) async fn check_push_permission(&self, head: &str) -> PortResult<()> {
         let what = format!("{head}:{}", self.reference());
-        let run = Run::of(&["push", "--dry-run", "--porcelain", "--no-verify", "--no-signed", "--", self.url(), &what]);
+        let run = Run::of(&[
+            "push",
+            "--dry-run",
+            "--porcelain",
+            "--no-verify",
+            "--no-signed",
+            "--",
+            self.url(),
+            &what,
+        ]);
         match self.git().run(run).await {
             // The branch may have moved in the meantime. The actual push detects that.
             Ok(ended) if ended.code == 0 || ended.stdout.contains(&b'!') => Ok(()),
-            Ok(ended) => Err(self.failed(Failure::Exited { code: ended.code, stderr: ended.stderr })),
+            Ok(ended) => Err(self.failed(Failure::Exited {
+                code: ended.code,
+                stderr: ended.stderr,
+            })),
             Err(failure) => Err(self.failed(failure)),
         }
     }
@@ -73,18 +109,36 @@ impl Mirror {
 
 fn transport_error(what: &str, failure: Failure) -> PortError {
     match failure {
-        Failure::NotStarted(why) => PortError::Unavailable { what: "the git program".to_owned(), why },
-        _ => PortError::Timeout { what: format!("the push to {what}") },
+        Failure::NotStarted(why) => PortError::Unavailable {
+            what: "the git program".to_owned(),
+            why,
+        },
+        _ => PortError::Timeout {
+            what: format!("the push to {what}"),
+        },
     }
 }
 
 /// Interprets the result for the branch. A line of `--porcelain` is
 /// `<flag>\t<from>:<to>\t<summary> (<reason>)`.
 fn outcome(what: &str, reference: &str, code: i32, output: &str, stderr: &str) -> PortResult<()> {
-    let ours = |line: &&str| line.split('\t').nth(1).is_some_and(|refs| refs.rsplit(':').next() == Some(reference));
+    let ours = |line: &&str| {
+        line.split('\t')
+            .nth(1)
+            .is_some_and(|refs| refs.rsplit(':').next() == Some(reference))
+    };
     let line = output.lines().find(ours);
-    match line.map(|line| (line.chars().next(), line.splitn(3, '\t').nth(2).unwrap_or_default())) {
-        Some((Some('!'), reason)) if MOVED.iter().any(|words| reason.contains(words)) => Err(PortError::Conflict { what: what.to_owned() }),
+    match line.map(|line| {
+        (
+            line.chars().next(),
+            line.splitn(3, '\t').nth(2).unwrap_or_default(),
+        )
+    }) {
+        Some((Some('!'), reason)) if MOVED.iter().any(|words| reason.contains(words)) => {
+            Err(PortError::Conflict {
+                what: what.to_owned(),
+            })
+        }
         Some((Some('!'), reason)) => Err(PortError::refused(what, format!("{reason}; {stderr}"))),
         Some(_) if code == 0 => Ok(()),
         _ => Err(unsent(what, stderr)),
@@ -96,9 +150,14 @@ fn unsent(what: &str, stderr: &str) -> PortError {
     if is_not_allowed(stderr) {
         PortError::refused(what, stderr)
     } else if NOT_SENT.iter().any(|words| lower.contains(words)) {
-        PortError::Unavailable { what: what.to_owned(), why: stderr.to_owned() }
+        PortError::Unavailable {
+            what: what.to_owned(),
+            why: stderr.to_owned(),
+        }
     } else {
-        PortError::Timeout { what: format!("the push to {what}") }
+        PortError::Timeout {
+            what: format!("the push to {what}"),
+        }
     }
 }
 
@@ -108,18 +167,63 @@ mod tests {
 
     #[test]
     fn classifies_push_results() {
-        let of = |line: &str| outcome("b", "refs/heads/main", i32::from(line.starts_with('!')), line, "");
-        assert_eq!(of("To file:///r\n \tabc:refs/heads/main\t1..2\nDone\n"), Ok(()));
+        let of = |line: &str| {
+            outcome(
+                "b",
+                "refs/heads/main",
+                i32::from(line.starts_with('!')),
+                line,
+                "",
+            )
+        };
+        assert_eq!(
+            of("To file:///r\n \tabc:refs/heads/main\t1..2\nDone\n"),
+            Ok(())
+        );
         assert_eq!(of("=\tabc:refs/heads/main\t[up to date]"), Ok(()));
-        let refused = |reason: &str| of(&format!("!\tabc:refs/heads/main\t[remote rejected] ({reason})"));
-        assert!(matches!(refused("failed to update ref"), Err(PortError::Conflict { .. })));
-        assert!(matches!(of("!\tabc:refs/heads/main\t[rejected] (stale info)"), Err(PortError::Conflict { .. })));
-        assert!(matches!(refused("protected branch hook declined"), Err(PortError::Refused { .. })));
-        assert!(matches!(refused("pre-receive hook declined"), Err(PortError::Refused { .. })));
+        let refused = |reason: &str| {
+            of(&format!(
+                "!\tabc:refs/heads/main\t[remote rejected] ({reason})"
+            ))
+        };
+        assert!(matches!(
+            refused("failed to update ref"),
+            Err(PortError::Conflict { .. })
+        ));
+        assert!(matches!(
+            of("!\tabc:refs/heads/main\t[rejected] (stale info)"),
+            Err(PortError::Conflict { .. })
+        ));
+        assert!(matches!(
+            refused("protected branch hook declined"),
+            Err(PortError::Refused { .. })
+        ));
+        assert!(matches!(
+            refused("pre-receive hook declined"),
+            Err(PortError::Refused { .. })
+        ));
         let broken = |stderr: &str| outcome("b", "refs/heads/main", 128, "", stderr);
-        assert!(matches!(broken("fatal: the remote end hung up unexpectedly"), Err(PortError::Timeout { .. })));
-        assert!(matches!(broken("ssh: connect to host h port 22: Connection refused"), Err(PortError::Unavailable { .. })));
-        assert!(matches!(broken("Permission denied (publickey)"), Err(PortError::Refused { .. })));
-        assert!(matches!(outcome("b", "refs/heads/main", 1, " \tabc:refs/heads/main\t1..2", ""), Err(PortError::Timeout { .. })));
+        assert!(matches!(
+            broken("fatal: the remote end hung up unexpectedly"),
+            Err(PortError::Timeout { .. })
+        ));
+        assert!(matches!(
+            broken("ssh: connect to host h port 22: Connection refused"),
+            Err(PortError::Unavailable { .. })
+        ));
+        assert!(matches!(
+            broken("Permission denied (publickey)"),
+            Err(PortError::Refused { .. })
+        ));
+        assert!(matches!(
+            outcome(
+                "b",
+                "refs/heads/main",
+                1,
+                " \tabc:refs/heads/main\t1..2",
+                ""
+            ),
+            Err(PortError::Timeout { .. })
+        ));
     }
 }

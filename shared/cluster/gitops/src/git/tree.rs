@@ -39,27 +39,63 @@ impl Mirror {
         if !folder.is_empty() {
             args.extend(["--", folder]);
         }
-        let output = self.git().output(Run::of(&args)).await.map_err(|failure| self.failed(failure))?;
+        let output = self
+            .git()
+            .output(Run::of(&args))
+            .await
+            .map_err(|failure| self.failed(failure))?;
         // Skip paths that are not UTF-8, because Picket could not write them.
-        let records = output.split(|byte| *byte == 0).filter_map(|record| std::str::from_utf8(record).ok());
+        let records = output
+            .split(|byte| *byte == 0)
+            .filter_map(|record| std::str::from_utf8(record).ok());
         Ok(records.filter_map(entry_of).collect())
     }
 
     /// Lists the files below a folder that contain this text.
-    pub(crate) async fn files_containing(&self, commit: &str, folder: &str, text: &str) -> PortResult<Vec<String>> {
-        let mut args = vec!["grep", "-I", "-l", "-z", "--fixed-strings", "-e", text, commit, "--"];
+    pub(crate) async fn files_containing(
+        &self,
+        commit: &str,
+        folder: &str,
+        text: &str,
+    ) -> PortResult<Vec<String>> {
+        let mut args = vec![
+            "grep",
+            "-I",
+            "-l",
+            "-z",
+            "--fixed-strings",
+            "-e",
+            text,
+            commit,
+            "--",
+        ];
         if !folder.is_empty() {
             args.push(folder);
         }
-        let ended = self.git().run(Run::of(&args)).await.map_err(|failure| self.failed(failure))?;
+        let ended = self
+            .git()
+            .run(Run::of(&args))
+            .await
+            .map_err(|failure| self.failed(failure))?;
         match ended.code {
             0 => {}
             1 => return Ok(Vec::new()),
-            code => return Err(self.failed(Failure::Exited { code, stderr: ended.stderr })),
+            code => {
+                return Err(self.failed(Failure::Exited {
+                    code,
+                    stderr: ended.stderr,
+                }));
+            }
         }
         let prefix = format!("{commit}:");
-        let records = ended.stdout.split(|byte| *byte == 0).filter_map(|record| std::str::from_utf8(record).ok());
-        Ok(records.filter_map(|record| record.strip_prefix(&prefix)).map(ToOwned::to_owned).collect())
+        let records = ended
+            .stdout
+            .split(|byte| *byte == 0)
+            .filter_map(|record| std::str::from_utf8(record).ok());
+        Ok(records
+            .filter_map(|record| record.strip_prefix(&prefix))
+            .map(ToOwned::to_owned)
+            .collect())
     }
 
     /// Reads files, in the given order.
@@ -69,14 +105,33 @@ impl Mirror {
     pub(crate) async fn files(&self, entries: &[Entry]) -> PortResult<Vec<File>> {
         let refused = |what: &str, why: &str| PortError::refused(what, why);
         if entries.len() > FILES_MAX {
-            return Err(refused(&self.name(), &format!("{} files would have to be read", entries.len())));
+            return Err(refused(
+                &self.name(),
+                &format!("{} files would have to be read", entries.len()),
+            ));
         }
         if let Some(large) = entries.iter().find(|entry| entry.bytes > FILE_MAX_BYTES) {
-            return Err(refused(&large.path, &format!("it has {} bytes; the limit is {FILE_MAX_BYTES}", large.bytes)));
+            return Err(refused(
+                &large.path,
+                &format!(
+                    "it has {} bytes; the limit is {FILE_MAX_BYTES}",
+                    large.bytes
+                ),
+            ));
         }
-        let wanted: String = entries.iter().map(|entry| format!("{}\n", entry.blob)).collect();
-        let run = Run { input: Some(wanted.as_bytes()), ..Run::of(&["cat-file", "--batch"]) };
-        let output = self.git().output(run).await.map_err(|failure| self.failed(failure))?;
+        let wanted: String = entries
+            .iter()
+            .map(|entry| format!("{}\n", entry.blob))
+            .collect();
+        let run = Run {
+            input: Some(wanted.as_bytes()),
+            ..Run::of(&["cat-file", "--batch"])
+        };
+        let output = self
+            .git()
+            .output(run)
+            .await
+            .map_err(|failure| self.failed(failure))?;
         let mut rest = output.as_slice();
         let mut files = Vec::with_capacity(entries.len());
         for entry in entries {
@@ -84,8 +139,13 @@ impl Mirror {
                 what: self.name(),
                 why: format!("cannot read {} from the local mirror", entry.path),
             })?;
-            let text = std::str::from_utf8(body).map_err(|_| refused(&entry.path, "it is not UTF-8 text"))?;
-            files.push(File { path: entry.path.clone(), mode: entry.mode.clone(), text: text.to_owned() });
+            let text = std::str::from_utf8(body)
+                .map_err(|_| refused(&entry.path, "it is not UTF-8 text"))?;
+            files.push(File {
+                path: entry.path.clone(),
+                mode: entry.mode.clone(),
+                text: text.to_owned(),
+            });
         }
         Ok(files)
     }
@@ -93,7 +153,9 @@ impl Mirror {
     /// Returns the file with this path, if it exists in the commit.
     pub(crate) async fn file(&self, commit: &str, path: &str) -> PortResult<Option<File>> {
         let entries = self.entries(commit, path).await?;
-        let Some(entry) = entries.into_iter().find(|entry| entry.path == path) else { return Ok(None) };
+        let Some(entry) = entries.into_iter().find(|entry| entry.path == path) else {
+            return Ok(None);
+        };
         Ok(self.files(&[entry]).await?.pop())
     }
 }
@@ -103,15 +165,31 @@ fn entry_of(record: &str) -> Option<Entry> {
     let (head, path) = record.split_once('\t')?;
     let mut words = head.split_whitespace();
     let (mode, kind, blob, bytes) = (words.next()?, words.next()?, words.next()?, words.next()?);
-    let is_plain = kind == "blob" && matches!(mode, "100644" | "100755") && is_object_id(blob) && !path.contains('\n');
-    is_plain.then(|| Some(Entry { path: path.to_owned(), mode: mode.to_owned(), blob: blob.to_owned(), bytes: bytes.parse().ok()? }))?
+    let is_plain = kind == "blob"
+        && matches!(mode, "100644" | "100755")
+        && is_object_id(blob)
+        && !path.contains('\n');
+    is_plain.then(|| {
+        Some(Entry {
+            path: path.to_owned(),
+            mode: mode.to_owned(),
+            blob: blob.to_owned(),
+            bytes: bytes.parse().ok()?,
+        })
+    })?
 }
 
 /// Parses `<id> blob <length>\n<bytes>\n` and advances `rest`.
 fn next_blob<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let end = rest.iter().position(|byte| *byte == b'\n')?;
     let head = std::str::from_utf8(&rest[..end]).ok()?;
-    let length: usize = head.strip_suffix(char::is_whitespace).unwrap_or(head).rsplit(' ').next()?.parse().ok()?;
+    let length: usize = head
+        .strip_suffix(char::is_whitespace)
+        .unwrap_or(head)
+        .rsplit(' ')
+        .next()?
+        .parse()
+        .ok()?;
     let from = end + 1;
     let body = rest.get(from..from.checked_add(length)?)?;
     *rest = rest.get(from + length + 1..)?;

@@ -8,51 +8,93 @@ use serde_json::Value;
 
 /// Returns true for the file names that Kustomize uses.
 pub(crate) fn is_kustomization(path: &str) -> bool {
-    matches!(path.rsplit('/').next(), Some("kustomization.yaml" | "kustomization.yml" | "Kustomization"))
+    matches!(
+        path.rsplit('/').next(),
+        Some("kustomization.yaml" | "kustomization.yml" | "Kustomization")
+    )
 }
 
 fn read(file: &File) -> EditResult<Value> {
     let documents = yaml::parse(&file.text).map_err(|why| format!("{}: {why}", file.path))?;
-    let root = documents.first().and_then(|document| document.root.as_ref());
-    root.map_or(Ok(Value::Null), yaml::value).map_err(|why| format!("{}: {why}", file.path))
+    let root = documents
+        .first()
+        .and_then(|document| document.root.as_ref());
+    root.map_or(Ok(Value::Null), yaml::value)
+        .map_err(|why| format!("{}: {why}", file.path))
 }
 
 fn list<'a>(value: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
-    value.get(key).and_then(Value::as_array).into_iter().flatten()
+    value
+        .get(key)
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
 }
 
 /// Returns why a change of the manifest would not reach the cluster unmodified, or why a
 /// kustomization cannot be read. `None` if there is no obstacle.
-pub(crate) fn obstacle(kustomizations: &[File], kind: &str, name: &str, remediation: RemediationKind) -> Option<String> {
+pub(crate) fn obstacle(
+    kustomizations: &[File],
+    kind: &str,
+    name: &str,
+    remediation: RemediationKind,
+) -> Option<String> {
     kustomizations.iter().find_map(|file| match read(file) {
-        Ok(kustomization) => overrides(&kustomization, kind, name, remediation).map(|why| format!("{} {why}", file.path)),
+        Ok(kustomization) => overrides(&kustomization, kind, name, remediation)
+            .map(|why| format!("{} {why}", file.path)),
         Err(why) => Some(why),
     })
 }
 
-fn overrides(kustomization: &Value, kind: &str, name: &str, remediation: RemediationKind) -> Option<String> {
-    if ["namePrefix", "nameSuffix"].iter().any(|key| kustomization.get(key).and_then(Value::as_str).is_some_and(|text| !text.is_empty())) {
+fn overrides(
+    kustomization: &Value,
+    kind: &str,
+    name: &str,
+    remediation: RemediationKind,
+) -> Option<String> {
+    if ["namePrefix", "nameSuffix"].iter().any(|key| {
+        kustomization
+            .get(key)
+            .and_then(Value::as_str)
+            .is_some_and(|text| !text.is_empty())
+    }) {
         return Some("changes names".to_owned());
     }
-    if remediation == RemediationKind::Scale && list(kustomization, "replicas").any(|r| r.get("name").and_then(Value::as_str) == Some(name))
+    if remediation == RemediationKind::Scale
+        && list(kustomization, "replicas")
+            .any(|r| r.get("name").and_then(Value::as_str) == Some(name))
     {
         return Some(format!("sets the replicas of {name}"));
     }
     if remediation == RemediationKind::Rollback && list(kustomization, "images").next().is_some() {
-        return Some("sets images, so the manifest's history does not show what was deployed".to_owned());
+        return Some(
+            "sets images, so the manifest's history does not show what was deployed".to_owned(),
+        );
     }
     let keys = ["patches", "patchesStrategicMerge", "patchesJson6902"];
-    let meant = keys.iter().flat_map(|key| list(kustomization, key)).any(|patch| may_target(patch, kind, name));
+    let meant = keys
+        .iter()
+        .flat_map(|key| list(kustomization, key))
+        .any(|patch| may_target(patch, kind, name));
     meant.then(|| format!("patches {name}"))
 }
 
 /// Returns true if a patch may apply to the object: it contains the name, or it selects objects by
 /// something other than a literal name.
 fn may_target(patch: &Value, kind: &str, name: &str) -> bool {
-    let field = |key: &str| patch.get("target").and_then(|target| target.get(key)).and_then(Value::as_str);
-    let by_selector = patch.get("target").is_some() && field("name").is_none() && field("kind").is_none_or(|of| of == kind);
+    let field = |key: &str| {
+        patch
+            .get("target")
+            .and_then(|target| target.get(key))
+            .and_then(Value::as_str)
+    };
+    let by_selector = patch.get("target").is_some()
+        && field("name").is_none()
+        && field("kind").is_none_or(|of| of == kind);
     // Target names are regular expressions. If the name may be a pattern, assume that it matches.
-    let by_pattern = field("name").is_some_and(|of| of.contains(['*', '.', '|', '[', '(']) && field("kind").is_none_or(|k| k == kind));
+    let by_pattern = field("name").is_some_and(|of| {
+        of.contains(['*', '.', '|', '[', '(']) && field("kind").is_none_or(|k| k == kind)
+    });
     by_selector || by_pattern || patch.to_string().contains(name)
 }
 
@@ -61,7 +103,10 @@ fn may_target(patch: &Value, kind: &str, name: &str) -> bool {
 pub(crate) fn namespace_of(kustomizations: &[File], manifest: &str) -> EditResult<Option<String>> {
     let mut folder = folder_of(manifest);
     loop {
-        for file in kustomizations.iter().filter(|file| folder_of(&file.path) == folder) {
+        for file in kustomizations
+            .iter()
+            .filter(|file| folder_of(&file.path) == folder)
+        {
             if let Some(namespace) = read(file)?.get("namespace").and_then(Value::as_str) {
                 return Ok(Some(namespace.to_owned()));
             }
@@ -78,13 +123,21 @@ pub(crate) fn namespace_of(kustomizations: &[File], manifest: &str) -> EditResul
 ///
 /// # Errors
 /// Returns an error if a kustomization cannot be read.
-pub(crate) fn listing<'a>(kustomizations: &'a [File], manifest: &str, name: &str) -> EditResult<Vec<(&'a File, String)>> {
+pub(crate) fn listing<'a>(
+    kustomizations: &'a [File],
+    manifest: &str,
+    name: &str,
+) -> EditResult<Vec<(&'a File, String)>> {
     let mut found = Vec::new();
     for file in kustomizations {
         let read = read(file)?;
-        let listed = list(&read, "resources").filter_map(Value::as_str).find(|path| joined(folder_of(&file.path), path) == manifest);
+        let listed = list(&read, "resources")
+            .filter_map(Value::as_str)
+            .find(|path| joined(folder_of(&file.path), path) == manifest);
         if let Some(path) = listed {
-            let beside = path.rsplit_once('/').map_or_else(|| name.to_owned(), |(folder, _)| format!("{folder}/{name}"));
+            let beside = path
+                .rsplit_once('/')
+                .map_or_else(|| name.to_owned(), |(folder, _)| format!("{folder}/{name}"));
             found.push((file, beside));
         }
     }

@@ -29,7 +29,11 @@ pub(crate) struct ObjectKey<'a> {
 
 impl ObjectKey<'_> {
     fn is(&self, root: &Node) -> bool {
-        let field = |path: [&str; 2]| root.get(path[0]).and_then(|node| node.get(path[1])).and_then(Node::text);
+        let field = |path: [&str; 2]| {
+            root.get(path[0])
+                .and_then(|node| node.get(path[1]))
+                .and_then(Node::text)
+        };
         root.get("kind").and_then(Node::text) == Some(self.kind)
             && field(["metadata", "name"]) == Some(self.name)
             && field(["metadata", "namespace"]).is_none_or(|namespace| namespace == self.namespace)
@@ -43,13 +47,23 @@ impl ObjectKey<'_> {
 /// anchors, aliases, tags or merge keys.
 pub(crate) fn find_in_text(text: &str, wanted: ObjectKey<'_>) -> EditResult<Vec<Manifest>> {
     let documents = yaml::parse(text)?;
-    let roots = documents.iter().enumerate().filter_map(|(index, document)| Some((index, document.root.as_ref()?)));
+    let roots = documents
+        .iter()
+        .enumerate()
+        .filter_map(|(index, document)| Some((index, document.root.as_ref()?)));
     let manifest = |(index, root): (usize, &Node)| {
         let object = yaml::value(root)?;
         let names_namespace = object.pointer("/metadata/namespace").is_some();
-        Ok(Manifest { index, object, names_namespace })
+        Ok(Manifest {
+            index,
+            object,
+            names_namespace,
+        })
     };
-    roots.filter(|(_, root)| wanted.is(root)).map(manifest).collect()
+    roots
+        .filter(|(_, root)| wanted.is(root))
+        .map(manifest)
+        .collect()
 }
 
 /// Returns the only document in the text that describes the object.
@@ -60,8 +74,16 @@ pub(crate) fn find_unique(text: &str, wanted: ObjectKey<'_>) -> EditResult<Manif
     let mut found = find_in_text(text, wanted)?;
     match (found.pop(), found.len()) {
         (Some(manifest), 0) => Ok(manifest),
-        (None, _) => Err(format!("the file contains no {} {}", wanted.kind, wanted.name)),
-        (_, more) => Err(format!("the file contains {} definitions of {} {}", more + 1, wanted.kind, wanted.name)),
+        (None, _) => Err(format!(
+            "the file contains no {} {}",
+            wanted.kind, wanted.name
+        )),
+        (_, more) => Err(format!(
+            "the file contains {} definitions of {} {}",
+            more + 1,
+            wanted.kind,
+            wanted.name
+        )),
     }
 }
 
@@ -73,16 +95,28 @@ pub(crate) fn find(files: &[File], wanted: ObjectKey<'_>) -> EditResult<Option<(
     let mut found = Vec::new();
     for (position, file) in files.iter().enumerate() {
         match find_in_text(&file.text, wanted) {
-            Ok(manifests) => found.extend(manifests.into_iter().map(|manifest| (position, manifest))),
+            Ok(manifests) => {
+                found.extend(manifests.into_iter().map(|manifest| (position, manifest)))
+            }
             Err(why) if file.text.contains(wanted.kind) => {
-                return Err(format!("{} may define it but cannot be read as a plain manifest: {why}", file.path));
+                return Err(format!(
+                    "{} may define it but cannot be read as a plain manifest: {why}",
+                    file.path
+                ));
             }
             Err(_) => {}
         }
     }
     if found.len() > 1 {
-        let paths: Vec<_> = found.iter().map(|(position, _)| files[*position].path.as_str()).collect();
-        return Err(format!("{} manifests define it: {}", found.len(), paths.join(", ")));
+        let paths: Vec<_> = found
+            .iter()
+            .map(|(position, _)| files[*position].path.as_str())
+            .collect();
+        return Err(format!(
+            "{} manifests define it: {}",
+            found.len(),
+            paths.join(", ")
+        ));
     }
     Ok(found.pop())
 }
@@ -95,7 +129,10 @@ pub(crate) fn folder_of(path: &str) -> &str {
 /// Resolves a path relative to a folder.
 pub(crate) fn joined(folder: &str, path: &str) -> String {
     let mut parts: Vec<&str> = folder.split('/').filter(|part| !part.is_empty()).collect();
-    for part in path.split('/').filter(|part| !part.is_empty() && *part != ".") {
+    for part in path
+        .split('/')
+        .filter(|part| !part.is_empty() && *part != ".")
+    {
         if part == ".." {
             parts.pop();
         } else {

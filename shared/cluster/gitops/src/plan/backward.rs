@@ -1,6 +1,8 @@
 //! Plans the undo of an action [M5].
 
-use super::{EditedFile, Manifest, Reading, STAMP, edited, object_key, quarantine, spliced, target};
+use super::{
+    EditedFile, Manifest, Reading, STAMP, edited, object_key, quarantine, spliced, target,
+};
 use crate::pointer::{Fields, values_at};
 use crate::yaml::EditResult;
 use picket_core::action::{Action, Remediation, Reversibility};
@@ -10,41 +12,72 @@ use serde_json::Value;
 
 /// Every field that the action wrote must be unchanged. Only these fields are restored. If the file
 /// is still exactly as the action left it, the earlier file is restored byte by byte.
-pub(super) fn text(action: &Action, reading: &Reading, found: Option<&Manifest>, receipt: &Receipt) -> EditResult<EditedFile> {
+pub(super) fn text(
+    action: &Action,
+    reading: &Reading,
+    found: Option<&Manifest>,
+    receipt: &Receipt,
+) -> EditResult<EditedFile> {
     if action.kind().reversibility() == Reversibility::None {
         return Err(format!("{} cannot be undone", action.kind()));
     }
     if receipt.object != target(action) {
         return Err("the receipt belongs to another object".to_owned());
     }
-    let (file, found) = reading.file.as_ref().zip(found).ok_or("it does not exist any more")?;
+    let (file, found) = reading
+        .file
+        .as_ref()
+        .zip(found)
+        .ok_or("it does not exist any more")?;
     let written = |fields: &Fields| -> Fields {
-        fields.iter().filter(|(pointer, _)| *pointer != STAMP).map(|(p, v)| (p.clone(), v.clone())).collect()
+        fields
+            .iter()
+            .filter(|(pointer, _)| *pointer != STAMP)
+            .map(|(p, v)| (p.clone(), v.clone()))
+            .collect()
     };
     let (before, after) = (written(&receipt.before), written(&receipt.after));
     for (pointer, value) in values_at(&found.object, after.keys()) {
         if after[&pointer] != value {
-            return Err(format!("{pointer} was changed by another writer: it is {value}, but the action set it to {}", after[&pointer]));
+            return Err(format!(
+                "{pointer} was changed by another writer: it is {value}, but the action set it to \
+                 {}",
+                after[&pointer]
+            ));
         }
     }
     let keys: Vec<String> = before.keys().cloned().collect();
     if matches!(action.remediation, Remediation::Quarantine) {
         return Ok((keys, quarantine::file(&action.service, &lifted_spec())));
     }
-    if let Some(earlier) = reading.earlier.as_ref().filter(|_| reading.left.as_ref() == Some(&file.text)) {
+    if let Some(earlier) = reading
+        .earlier
+        .as_ref()
+        .filter(|_| reading.left.as_ref() == Some(&file.text))
+    {
         return Ok((keys, earlier.clone()));
     }
-    let changed: Fields = before.into_iter().filter(|(pointer, value)| after.get(pointer) != Some(value)).collect();
-    let (whole, single): (Fields, Fields) = changed.into_iter().partition(|(_, value)| value.is_object() || value.is_array());
+    let changed: Fields = before
+        .into_iter()
+        .filter(|(pointer, value)| after.get(pointer) != Some(value))
+        .collect();
+    let (whole, single): (Fields, Fields) = changed
+        .into_iter()
+        .partition(|(_, value)| value.is_object() || value.is_array());
     let mut file = file.clone();
     file.text = edited(&file, found, &single)?;
     for pointer in whole.keys() {
-        let earlier = reading.earlier.as_ref().ok_or("the branch no longer contains the version of the file from before the action")?;
+        let earlier = reading.earlier.as_ref().ok_or(
+            "the branch no longer contains the version of the file from before the action",
+        )?;
         file.text = spliced(&file, object_key(&target(action)), pointer, earlier)?;
     }
     let now = crate::manifest::find_unique(&file.text, object_key(&target(action)))?;
     let restored = values_at(&now.object, whole.keys());
-    if restored.iter().any(|(pointer, value): (&String, &Value)| whole.get(pointer) != Some(value)) {
+    if restored
+        .iter()
+        .any(|(pointer, value): (&String, &Value)| whole.get(pointer) != Some(value))
+    {
         return Err("the file from before the action does not match the receipt".to_owned());
     }
     Ok((keys, file.text))

@@ -18,38 +18,67 @@ pub(crate) fn restarted_at() -> String {
 
 /// Formats a time in whole seconds, as kubectl does. Commit dates have the same precision.
 pub(super) fn rfc3339(at: Timestamp) -> EditResult<String> {
-    jiff::Timestamp::from_second(at.0.div_euclid(1000)).map(|time| time.to_string()).map_err(|e| format!("{at} is not a valid time: {e}"))
+    jiff::Timestamp::from_second(at.0.div_euclid(1000))
+        .map(|time| time.to_string())
+        .map_err(|e| format!("{at} is not a valid time: {e}"))
 }
 
 /// Returns the new field values for actions that change fields of an existing object. `stamp`
 /// is the time of a restart.
-pub(super) fn forward(remediation: &Remediation, object: &Value, stamp: &str) -> EditResult<Fields> {
+pub(super) fn forward(
+    remediation: &Remediation,
+    object: &Value,
+    stamp: &str,
+) -> EditResult<Fields> {
     Ok(match remediation {
         Remediation::RolloutRestart => Fields::from([(restarted_at(), json!(stamp))]),
         Remediation::Scale { replicas, from } => {
             let current = match object.pointer("/spec/replicas") {
                 None => 1,
-                Some(value) => value.as_u64().ok_or_else(|| format!("its replicas are {value}"))?,
+                Some(value) => value
+                    .as_u64()
+                    .ok_or_else(|| format!("its replicas are {value}"))?,
             };
             // The action was evaluated as scaling up or down. With the opposite direction, it would
             // be a different action.
             if (replicas > from) != (u64::from(*replicas) > current) {
-                return Err(format!("the manifest has {current} replicas, not {from} as when this was proposed"));
+                return Err(format!(
+                    "the manifest has {current} replicas, not {from} as when this was proposed"
+                ));
             }
             Fields::from([("/spec/replicas".to_owned(), json!(replicas))])
         }
-        Remediation::SetMemoryLimit { container, limit_bytes } => {
+        Remediation::SetMemoryLimit {
+            container,
+            limit_bytes,
+        } => {
             let at = container_at(object, container)?;
-            let limit = amount(object, format!("{at}/resources/limits/memory"), quantity::bytes(*limit_bytes));
+            let limit = amount(
+                object,
+                format!("{at}/resources/limits/memory"),
+                quantity::bytes(*limit_bytes),
+            );
             Fields::from([name_of(&at, container), limit])
         }
-        Remediation::SetResources { container, cpu_request_millicores, memory_bytes } => {
+        Remediation::SetResources {
+            container,
+            cpu_request_millicores,
+            memory_bytes,
+        } => {
             let at = container_at(object, container)?;
             let memory = quantity::bytes(*memory_bytes);
             Fields::from([
                 name_of(&at, container),
-                amount(object, format!("{at}/resources/requests/cpu"), quantity::millicores(*cpu_request_millicores)),
-                amount(object, format!("{at}/resources/requests/memory"), memory.clone()),
+                amount(
+                    object,
+                    format!("{at}/resources/requests/cpu"),
+                    quantity::millicores(*cpu_request_millicores),
+                ),
+                amount(
+                    object,
+                    format!("{at}/resources/requests/memory"),
+                    memory.clone(),
+                ),
                 amount(object, format!("{at}/resources/limits/memory"), memory),
             ])
         }
@@ -57,18 +86,34 @@ pub(super) fn forward(remediation: &Remediation, object: &Value, stamp: &str) ->
             let at = "/spec/resources/requests/storage".to_owned();
             let current = object.pointer(&at).and_then(quantity::of);
             if current.is_none_or(|current| current >= *size_bytes as f64) {
-                return Err(format!("it already requests {}", object.pointer(&at).unwrap_or(&Value::Null)));
+                return Err(format!(
+                    "it already requests {}",
+                    object.pointer(&at).unwrap_or(&Value::Null)
+                ));
             }
             Fields::from([amount(object, at, quantity::bytes(*size_bytes))])
         }
-        Remediation::SetReplicaBounds { min, max, from_max, .. } => {
-            let current = object.pointer("/spec/maxReplicas").and_then(Value::as_u64).unwrap_or(0);
+        Remediation::SetReplicaBounds {
+            min, max, from_max, ..
+        } => {
+            let current = object
+                .pointer("/spec/maxReplicas")
+                .and_then(Value::as_u64)
+                .unwrap_or(0);
             if current != u64::from(*from_max) {
-                return Err(format!("the manifest allows up to {current} replicas, not {from_max} as when this was proposed"));
+                return Err(format!(
+                    "the manifest allows up to {current} replicas, not {from_max} as when this \
+                     was proposed"
+                ));
             }
-            Fields::from([("/spec/minReplicas".to_owned(), json!(min)), ("/spec/maxReplicas".to_owned(), json!(max))])
+            Fields::from([
+                ("/spec/minReplicas".to_owned(), json!(min)),
+                ("/spec/maxReplicas".to_owned(), json!(max)),
+            ])
         }
-        Remediation::Rollback { .. } | Remediation::Quarantine | Remediation::RenewCertificate { .. } => {
+        Remediation::Rollback { .. }
+        | Remediation::Quarantine
+        | Remediation::RenewCertificate { .. } => {
             return Err("this action does not set individual fields".to_owned());
         }
     })
@@ -76,15 +121,24 @@ pub(super) fn forward(remediation: &Remediation, object: &Value, stamp: &str) ->
 
 /// Keeps the existing text if it denotes the same quantity.
 fn amount(object: &Value, at: String, wanted: String) -> (String, Value) {
-    let current = object.pointer(&at).filter(|value| quantity::of(value).is_some_and(|n| Some(n) == quantity::parse(&wanted)));
+    let current = object
+        .pointer(&at)
+        .filter(|value| quantity::of(value).is_some_and(|n| Some(n) == quantity::parse(&wanted)));
     let value = current.cloned().unwrap_or_else(|| json!(wanted));
     (at, value)
 }
 
 fn container_at(object: &Value, name: &str) -> EditResult<String> {
-    let containers = object.pointer("/spec/template/spec/containers").and_then(Value::as_array);
-    let index = containers.and_then(|list| list.iter().position(|c| c.get("name").and_then(Value::as_str) == Some(name)));
-    index.map(|i| format!("/spec/template/spec/containers/{i}")).ok_or_else(|| format!("it has no container `{name}`"))
+    let containers = object
+        .pointer("/spec/template/spec/containers")
+        .and_then(Value::as_array);
+    let index = containers.and_then(|list| {
+        list.iter()
+            .position(|c| c.get("name").and_then(Value::as_str) == Some(name))
+    });
+    index
+        .map(|i| format!("/spec/template/spec/containers/{i}"))
+        .ok_or_else(|| format!("it has no container `{name}`"))
 }
 
 /// Adds the container's name to the receipt, so that an undo never writes to another
@@ -104,17 +158,57 @@ mod tests {
 
     #[test]
     fn the_fields_are_those_of_the_direct_executor() {
-        let of = |remediation: &Remediation| forward(remediation, &deployment(), "2023-11-14T22:13:20Z");
-        let limit = of(&Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 2 << 30 }).unwrap();
-        assert_eq!(limit["/spec/template/spec/containers/1/resources/limits/memory"], "2Gi");
+        let of =
+            |remediation: &Remediation| forward(remediation, &deployment(), "2023-11-14T22:13:20Z");
+        let limit = of(&Remediation::SetMemoryLimit {
+            container: "cart".into(),
+            limit_bytes: 2 << 30,
+        })
+        .unwrap();
+        assert_eq!(
+            limit["/spec/template/spec/containers/1/resources/limits/memory"],
+            "2Gi"
+        );
         assert_eq!(limit["/spec/template/spec/containers/1/name"], "cart");
-        let same = of(&Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 1 << 30 }).unwrap();
-        assert_eq!(same["/spec/template/spec/containers/1/resources/limits/memory"], "1024Mi", "the same amount stays as written");
-        assert!(of(&Remediation::SetMemoryLimit { container: "nobody".into(), limit_bytes: 1 }).is_err());
-        assert!(of(&Remediation::Scale { replicas: 5, from: 3 }).is_ok());
-        assert!(of(&Remediation::Scale { replicas: 2, from: 1 }).is_err(), "a scale-up must not become a scale-down");
+        let same = of(&Remediation::SetMemoryLimit {
+            container: "cart".into(),
+            limit_bytes: 1 << 30,
+        })
+        .unwrap();
+        assert_eq!(
+            same["/spec/template/spec/containers/1/resources/limits/memory"], "1024Mi",
+            "the same amount stays as written"
+        );
+        assert!(
+            of(&Remediation::SetMemoryLimit {
+                container: "nobody".into(),
+                limit_bytes: 1
+            })
+            .is_err()
+        );
+        assert!(
+            of(&Remediation::Scale {
+                replicas: 5,
+                from: 3
+            })
+            .is_ok()
+        );
+        assert!(
+            of(&Remediation::Scale {
+                replicas: 2,
+                from: 1
+            })
+            .is_err(),
+            "a scale-up must not become a scale-down"
+        );
         let restart = of(&Remediation::RolloutRestart).unwrap();
-        assert_eq!(restart["/spec/template/metadata/annotations/kubectl.kubernetes.io~1restartedAt"], "2023-11-14T22:13:20Z");
-        assert_eq!(rfc3339(Timestamp(1_700_000_000_999)).unwrap(), "2023-11-14T22:13:20Z");
+        assert_eq!(
+            restart["/spec/template/metadata/annotations/kubectl.kubernetes.io~1restartedAt"],
+            "2023-11-14T22:13:20Z"
+        );
+        assert_eq!(
+            rfc3339(Timestamp(1_700_000_000_999)).unwrap(),
+            "2023-11-14T22:13:20Z"
+        );
     }
 }

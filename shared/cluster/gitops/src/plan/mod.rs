@@ -23,7 +23,8 @@ use serde_json::{Value, json};
 /// Field of receipts that contains the entry's id, as in the commit's trailer.
 pub(crate) const STAMP: &str = "/commit/Picket-Action-Id";
 
-/// Everything that was read before the claim. Stored in [`picket_core::ports::TargetSnapshot::content`].
+/// Everything that was read before the claim. Stored in
+/// [`picket_core::ports::TargetSnapshot::content`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Reading {
     /// The branch and its repository.
@@ -72,16 +73,26 @@ pub(crate) fn target(action: &Action) -> ObjectRef {
     let (kind, name) = match &action.remediation {
         Remediation::ExpandVolume { claim, .. } => ("PersistentVolumeClaim", claim.clone()),
         Remediation::RenewCertificate { secret } => ("Secret", secret.clone()),
-        Remediation::SetReplicaBounds { autoscaler, .. } => ("HorizontalPodAutoscaler", autoscaler.clone()),
+        Remediation::SetReplicaBounds { autoscaler, .. } => {
+            ("HorizontalPodAutoscaler", autoscaler.clone())
+        }
         Remediation::Quarantine => ("NetworkPolicy", policy_name(&service.name)),
         _ => ("Deployment", service.name.clone()),
     };
-    ObjectRef { kind: format!("{IN_GIT}{kind}"), namespace: service.namespace.clone(), name }
+    ObjectRef {
+        kind: format!("{IN_GIT}{kind}"),
+        namespace: service.namespace.clone(),
+        name,
+    }
 }
 
 /// Returns the object's identity as used in manifests.
 pub(crate) fn object_key(at: &ObjectRef) -> ObjectKey<'_> {
-    ObjectKey { kind: at.kind.strip_prefix(IN_GIT).unwrap_or(&at.kind), namespace: &at.namespace, name: &at.name }
+    ObjectKey {
+        kind: at.kind.strip_prefix(IN_GIT).unwrap_or(&at.kind),
+        namespace: &at.namespace,
+        name: &at.name,
+    }
 }
 
 /// Computes the commit for the work. `at` is the time of the commit.
@@ -91,8 +102,15 @@ pub(crate) fn object_key(at: &ObjectRef) -> ObjectKey<'_> {
 pub(crate) fn plan(work: &Work, reading: &Reading, at: Timestamp) -> EditResult<Plan> {
     let action = work.action();
     let target = target(action);
-    let found = reading.file.as_ref().map(|file| manifest::find_unique(&file.text, object_key(&target))).transpose()?;
-    if let Some(why) = found.as_ref().and_then(|manifest| unmanaged_reason(&manifest.object)) {
+    let found = reading
+        .file
+        .as_ref()
+        .map(|file| manifest::find_unique(&file.text, object_key(&target)))
+        .transpose()?;
+    if let Some(why) = found
+        .as_ref()
+        .and_then(|manifest| unmanaged_reason(&manifest.object))
+    {
         return Err(why.to_owned());
     }
     let text = match work {
@@ -100,50 +118,93 @@ pub(crate) fn plan(work: &Work, reading: &Reading, at: Timestamp) -> EditResult<
         Work::Do { .. } => forward(action, reading, found.as_ref(), at)?,
     };
     let (keys, text) = text;
-    let made = manifest::find_unique(&text, object_key(&target)).map_err(|why| format!("it cannot be edited in place: {why}"))?;
+    let made = manifest::find_unique(&text, object_key(&target))
+        .map_err(|why| format!("it cannot be edited in place: {why}"))?;
     let old = found.map_or(Value::Null, |manifest| manifest.object);
     let (before, after) = (values_at(&old, &keys), values_at(&made.object, &keys));
     if before == after {
         return Err("already in the desired state".to_owned());
     }
-    let mode = reading.file.as_ref().map_or_else(|| "100644".to_owned(), |file| file.mode.clone());
-    let mut changes = vec![Change { path: reading.path.clone(), mode, text }];
+    let mode = reading
+        .file
+        .as_ref()
+        .map_or_else(|| "100644".to_owned(), |file| file.mode.clone());
+    let mut changes = vec![Change {
+        path: reading.path.clone(),
+        mode,
+        text,
+    }];
     for (file, listed) in &reading.listed_in {
-        changes.push(Change { path: file.path.clone(), mode: file.mode.clone(), text: yaml::append(&file.text, "resources", listed)? });
+        changes.push(Change {
+            path: file.path.clone(),
+            mode: file.mode.clone(),
+            text: yaml::append(&file.text, "resources", listed)?,
+        });
     }
-    Ok(Plan { changes, before, after })
+    Ok(Plan {
+        changes,
+        before,
+        after,
+    })
 }
 
 /// Returns the reason if Picket must not change this object.
 pub(crate) fn unmanaged_reason(object: &Value) -> Option<&'static str> {
-    let managed = object.pointer("/metadata/labels").and_then(|labels| labels.get("picket.dev/managed"))?;
-    (managed == &json!("false") || managed == &json!(false)).then_some("it is labelled picket.dev/managed=false")
+    let managed = object
+        .pointer("/metadata/labels")
+        .and_then(|labels| labels.get("picket.dev/managed"))?;
+    (managed == &json!("false") || managed == &json!(false))
+        .then_some("it is labelled picket.dev/managed=false")
 }
 
 /// The changed pointers for the receipt, and the file's new text.
 type EditedFile = (Vec<String>, String);
 
-fn forward(action: &Action, reading: &Reading, found: Option<&Manifest>, at: Timestamp) -> EditResult<EditedFile> {
+fn forward(
+    action: &Action,
+    reading: &Reading,
+    found: Option<&Manifest>,
+    at: Timestamp,
+) -> EditResult<EditedFile> {
     match &action.remediation {
-        Remediation::RenewCertificate { .. } => {
-            Err("a certificate can be renewed only through the cluster's API, not through git".to_owned())
-        }
+        Remediation::RenewCertificate { .. } => Err("a certificate can be renewed only through \
+                                                     the cluster's API, not through git"
+            .to_owned()),
         Remediation::Quarantine => {
             if found.is_some_and(|policy| !quarantine::is_ours(&policy.object)) {
                 return Err("a policy of this name exists and is not picket's".to_owned());
             }
-            let labels = reading.pod_labels.as_ref().ok_or("the labels of the workload's pods are not known")?;
-            Ok((vec!["/spec".to_owned()], quarantine::file(&action.service, &closed_spec(labels))))
+            let labels = reading
+                .pod_labels
+                .as_ref()
+                .ok_or("the labels of the workload's pods are not known")?;
+            Ok((
+                vec!["/spec".to_owned()],
+                quarantine::file(&action.service, &closed_spec(labels)),
+            ))
         }
         Remediation::Rollback { .. } => {
             let file = reading.file.as_ref().ok_or("it does not exist")?;
-            let earlier = reading.earlier.as_ref().ok_or("the branch's history has no other pod template for it")?;
+            let earlier = reading
+                .earlier
+                .as_ref()
+                .ok_or("the branch's history has no other pod template for it")?;
             let pointer = "/spec/template".to_owned();
-            Ok((vec![pointer.clone()], spliced(file, object_key(&target(action)), &pointer, earlier)?))
+            Ok((
+                vec![pointer.clone()],
+                spliced(file, object_key(&target(action)), &pointer, earlier)?,
+            ))
         }
         remediation => {
-            let (file, found) = reading.file.as_ref().zip(found).ok_or("it does not exist")?;
-            let requested = reading.request.as_ref().and_then(|request| request.restarted_at.clone());
+            let (file, found) = reading
+                .file
+                .as_ref()
+                .zip(found)
+                .ok_or("it does not exist")?;
+            let requested = reading
+                .request
+                .as_ref()
+                .and_then(|request| request.restarted_at.clone());
             let stamp = requested.map_or_else(|| fields::rfc3339(at), Ok)?;
             let fields = fields::forward(remediation, &found.object, &stamp)?;
             let text = edited(file, found, &fields)?;
@@ -158,25 +219,47 @@ pub(super) fn edited(file: &File, found: &Manifest, fields: &Fields) -> EditResu
     for (pointer, value) in fields {
         if found.object.pointer(pointer).unwrap_or(&Value::Null) != value {
             text = yaml::set(&text, found.index, pointer, value)?;
-            pointer::set(&mut expected, pointer, value).ok_or_else(|| format!("{pointer} is not a valid path in the manifest"))?;
+            pointer::set(&mut expected, pointer, value)
+                .ok_or_else(|| format!("{pointer} is not a valid path in the manifest"))?;
         }
     }
     checked(text, found.index, &expected)
 }
 
 /// Replaces one entry of the file by its earlier text and verifies the result.
-pub(super) fn spliced(file: &File, wanted: ObjectKey<'_>, pointer: &str, earlier: &str) -> EditResult<String> {
-    let (found, old) = (manifest::find_unique(&file.text, wanted)?, manifest::find_unique(earlier, wanted)?);
+pub(super) fn spliced(
+    file: &File,
+    wanted: ObjectKey<'_>,
+    pointer: &str,
+    earlier: &str,
+) -> EditResult<String> {
+    let (found, old) = (
+        manifest::find_unique(&file.text, wanted)?,
+        manifest::find_unique(earlier, wanted)?,
+    );
     let text = yaml::splice(&file.text, found.index, pointer, earlier, old.index)?;
     let mut expected = found.object;
-    let value = old.object.pointer(pointer).ok_or_else(|| format!("{pointer} is missing from the earlier version"))?;
-    pointer::set(&mut expected, pointer, value).ok_or_else(|| format!("{pointer} is not a valid path in the manifest"))?;
+    let value = old
+        .object
+        .pointer(pointer)
+        .ok_or_else(|| format!("{pointer} is missing from the earlier version"))?;
+    pointer::set(&mut expected, pointer, value)
+        .ok_or_else(|| format!("{pointer} is not a valid path in the manifest"))?;
     checked(text, found.index, &expected)
 }
 
 /// Verifies an in-place edit by parsing the new text.
 fn checked(text: String, index: usize, expected: &Value) -> EditResult<String> {
-    let documents = yaml::parse(&text).map_err(|why| format!("it cannot be edited in place: {why}"))?;
-    let made = documents.get(index).and_then(|document| document.root.as_ref()).map(yaml::value).transpose()?;
-    if made.as_ref() == Some(expected) { Ok(text) } else { Err("it cannot be edited in place without changing other fields".to_owned()) }
+    let documents =
+        yaml::parse(&text).map_err(|why| format!("it cannot be edited in place: {why}"))?;
+    let made = documents
+        .get(index)
+        .and_then(|document| document.root.as_ref())
+        .map(yaml::value)
+        .transpose()?;
+    if made.as_ref() == Some(expected) {
+        Ok(text)
+    } else {
+        Err("it cannot be edited in place without changing other fields".to_owned())
+    }
 }

@@ -14,7 +14,11 @@ pub(crate) fn file_name(service: &str) -> String {
 
 /// Returns true if Picket created the policy.
 pub(super) fn is_ours(policy: &Value) -> bool {
-    policy.pointer("/metadata/labels").and_then(|labels| labels.get(MANAGED_BY)).and_then(Value::as_str) == Some("picket")
+    policy
+        .pointer("/metadata/labels")
+        .and_then(|labels| labels.get(MANAGED_BY))
+        .and_then(Value::as_str)
+        == Some("picket")
 }
 
 pub(super) fn file(service: &ServiceId, spec: &Value) -> String {
@@ -22,5 +26,8 @@ pub(super) fn file(service: &ServiceId, spec: &Value) -> String {
     let metadata = json!({"metadata": {
         "name": policy_name(&service.name), "namespace": service.namespace, "labels": {(MANAGED_BY): "picket"}}});
     // Built in three parts to get the usual order of keys.
-    [head, metadata, json!({ "spec": spec })].iter().map(yaml::emit).collect()
+    [head, metadata, json!({ "spec": spec })]
+        .iter()
+        .map(yaml::emit)
+        .collect()
 }

@@ -1,6 +1,9 @@
 //! Validates the settings and describes each problem with its solution.
 
-use super::{ControllerKind, ControllerSettings, ForgeKind, ForgeSettings, GitOpsEntry, GitOpsSettings, Transport};
+use super::{
+    ControllerKind, ControllerSettings, ForgeKind, ForgeSettings, GitOpsEntry, GitOpsSettings,
+    Transport,
+};
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -33,7 +36,10 @@ struct Check {
 impl Check {
     fn when(&mut self, wrong: bool, key: &str, why: &str) {
         if wrong {
-            self.problems.push(GitOpsProblem { key: key.to_owned(), why: why.to_owned() });
+            self.problems.push(GitOpsProblem {
+                key: key.to_owned(),
+                why: why.to_owned(),
+            });
         }
     }
 }
@@ -44,15 +50,44 @@ impl GitOpsSettings {
     pub fn problems(&self) -> Vec<GitOpsProblem> {
         let mut check = Check::default();
         let seconds = |s: u64| !(1..=TIMEOUT_S_MAX).contains(&s);
-        check.when(seconds(self.git_timeout_s), "git_timeout_s", "must be between 1 and 120");
-        check.when(seconds(self.http_timeout_s), "http_timeout_s", "must be between 1 and 120");
-        check.when(!is_name(&self.author_name), "author_name", "must be a name without `<`, `>` or line breaks");
-        let is_address = is_name(&self.author_email) && self.author_email.contains('@') && !self.author_email.contains(' ');
-        check.when(!is_address, "author_email", "must be an email address such as `picket@example.com`");
-        for (key, file) in [("signing_key_file", &self.signing_key_file), ("allowed_signers_file", &self.allowed_signers_file)] {
-            check.when(!is_file(file), key, "must be empty or an absolute path without quotes");
+        check.when(
+            seconds(self.git_timeout_s),
+            "git_timeout_s",
+            "must be between 1 and 120",
+        );
+        check.when(
+            seconds(self.http_timeout_s),
+            "http_timeout_s",
+            "must be between 1 and 120",
+        );
+        check.when(
+            !is_name(&self.author_name),
+            "author_name",
+            "must be a name without `<`, `>` or line breaks",
+        );
+        let is_address = is_name(&self.author_email)
+            && self.author_email.contains('@')
+            && !self.author_email.contains(' ');
+        check.when(
+            !is_address,
+            "author_email",
+            "must be an email address such as `picket@example.com`",
+        );
+        for (key, file) in [
+            ("signing_key_file", &self.signing_key_file),
+            ("allowed_signers_file", &self.allowed_signers_file),
+        ] {
+            check.when(
+                !is_file(file),
+                key,
+                "must be empty or an absolute path without quotes",
+            );
         }
-        check.when(self.entries.len() > ENTRIES_MAX, "entries", "must have at most 500 entries");
+        check.when(
+            self.entries.len() > ENTRIES_MAX,
+            "entries",
+            "must have at most 500 entries",
+        );
         let mut taken = BTreeSet::new();
         for (index, entry) in self.entries.iter().enumerate().take(ENTRIES_MAX) {
             entry.check(&format!("entries[{index}]"), &mut taken, &mut check);
@@ -64,15 +99,42 @@ impl GitOpsSettings {
 impl GitOpsEntry {
     fn check<'a>(&'a self, at: &str, taken: &mut BTreeSet<(&'a str, &'a str)>, check: &mut Check) {
         let key = |name: &str| format!("{at}.{name}");
-        check.when(self.cluster.is_empty(), &key("cluster"), "name a cluster of `mesh.clusters`");
-        check.when(self.namespaces.is_empty(), &key("namespaces"), "name at least one namespace");
+        check.when(
+            self.cluster.is_empty(),
+            &key("cluster"),
+            "name a cluster of `mesh.clusters`",
+        );
+        check.when(
+            self.namespaces.is_empty(),
+            &key("namespaces"),
+            "name at least one namespace",
+        );
         for namespace in &self.namespaces {
-            check.when(!is_label(namespace), &key("namespaces"), &format!("`{namespace}` is not a valid namespace name"));
+            check.when(
+                !is_label(namespace),
+                &key("namespaces"),
+                &format!("`{namespace}` is not a valid namespace name"),
+            );
             let first = taken.insert((&self.cluster, namespace));
-            check.when(!first, &key("namespaces"), &format!("`{namespace}` of {} is already in an earlier entry", self.cluster));
+            check.when(
+                !first,
+                &key("namespaces"),
+                &format!(
+                    "`{namespace}` of {} is already in an earlier entry",
+                    self.cluster
+                ),
+            );
         }
-        check.when(!is_branch(&self.branch), &key("branch"), "must be a branch name such as `main`");
-        check.when(!is_path(&self.path), &key("path"), "must be a folder in the repository without `.` or `..`, such as `clusters/east`");
+        check.when(
+            !is_branch(&self.branch),
+            &key("branch"),
+            "must be a branch name such as `main`",
+        );
+        check.when(
+            !is_path(&self.path),
+            &key("path"),
+            "must be a folder in the repository without `.` or `..`, such as `clusters/east`",
+        );
         self.check_repository(at, check);
         self.forge.check(&format!("{at}.forge"), check);
         self.controller.check(&format!("{at}.controller"), check);
@@ -81,7 +143,11 @@ impl GitOpsEntry {
     fn check_repository(&self, at: &str, check: &mut Check) {
         let key = |name: &str| format!("{at}.{name}");
         let url = &self.repository;
-        let plain = !url.is_empty() && url.len() <= 1000 && url.chars().all(|c| c.is_ascii_graphic() && !"'\"\\`$".contains(c));
+        let plain = !url.is_empty()
+            && url.len() <= 1000
+            && url
+                .chars()
+                .all(|c| c.is_ascii_graphic() && !"'\"\\`$".contains(c));
         let rest = url.split_once("://").map_or("", |(_, rest)| rest);
         let host = rest.split('/').next().unwrap_or_default();
         check.when(
@@ -94,9 +160,14 @@ impl GitOpsEntry {
         check.when(
             account.contains(':') || https && !account.is_empty(),
             &key("repository"),
-            "the URL must not contain credentials: use `ssh_key_file`, or `https_user` and `https_token_file`",
+            "the URL must not contain credentials: use `ssh_key_file`, or `https_user` and \
+             `https_token_file`",
         );
-        check.when(rest.starts_with('-') || host.contains("@-"), &key("repository"), "the host must not begin with `-`");
+        check.when(
+            rest.starts_with('-') || host.contains("@-"),
+            &key("repository"),
+            "the host must not begin with `-`",
+        );
         let files = [
             ("ssh_key_file", &self.ssh_key_file),
             ("known_hosts_file", &self.known_hosts_file),
@@ -104,14 +175,30 @@ impl GitOpsEntry {
             ("https_ca_file", &self.https_ca_file),
         ];
         for (name, file) in files {
-            check.when(!is_file(file), &key(name), "must be empty or an absolute path without quotes");
+            check.when(
+                !is_file(file),
+                &key(name),
+                "must be empty or an absolute path without quotes",
+            );
         }
         if self.transport() == Some(Transport::Ssh) {
-            check.when(self.ssh_key_file.is_empty(), &key("ssh_key_file"), "is required for an ssh repository");
-            check.when(self.known_hosts_file.is_empty(), &key("known_hosts_file"), "is required for an ssh repository");
+            check.when(
+                self.ssh_key_file.is_empty(),
+                &key("ssh_key_file"),
+                "is required for an ssh repository",
+            );
+            check.when(
+                self.known_hosts_file.is_empty(),
+                &key("known_hosts_file"),
+                "is required for an ssh repository",
+            );
         }
         if https {
-            check.when(self.https_token_file.is_empty(), &key("https_token_file"), "is required for an https repository");
+            check.when(
+                self.https_token_file.is_empty(),
+                &key("https_token_file"),
+                "is required for an https repository",
+            );
         }
     }
 }
@@ -121,11 +208,28 @@ impl ForgeSettings {
         if self.kind == ForgeKind::None {
             return;
         }
-        check_api(at, "api_url", &self.api_url, &self.token_file, &self.ca_file, check);
+        check_api(
+            at,
+            "api_url",
+            &self.api_url,
+            &self.token_file,
+            &self.ca_file,
+            check,
+        );
         let parts: Vec<&str> = self.project.split('/').collect();
-        let whole = parts.iter().all(|part| !part.is_empty() && !matches!(*part, "." | "..") && part.chars().all(is_safe));
-        let counted = if self.kind == ForgeKind::GitHub { parts.len() == 2 } else { parts.len() >= 2 };
-        check.when(!whole || !counted, &format!("{at}.project"), "must be `owner/name`");
+        let whole = parts.iter().all(|part| {
+            !part.is_empty() && !matches!(*part, "." | "..") && part.chars().all(is_safe)
+        });
+        let counted = if self.kind == ForgeKind::GitHub {
+            parts.len() == 2
+        } else {
+            parts.len() >= 2
+        };
+        check.when(
+            !whole || !counted,
+            &format!("{at}.project"),
+            "must be `owner/name`",
+        );
     }
 }
 
@@ -135,15 +239,26 @@ impl ControllerSettings {
             return;
         }
         check_api(at, "url", &self.url, &self.token_file, &self.ca_file, check);
-        check.when(!is_label(&self.application), &format!("{at}.application"), "name the Application or Kustomization");
-        let named = is_label(&self.namespace) || self.kind == ControllerKind::ArgoCd && self.namespace.is_empty();
-        check.when(!named, &format!("{at}.namespace"), "name the namespace of the Application or Kustomization");
+        check.when(
+            !is_label(&self.application),
+            &format!("{at}.application"),
+            "name the Application or Kustomization",
+        );
+        let named = is_label(&self.namespace)
+            || self.kind == ControllerKind::ArgoCd && self.namespace.is_empty();
+        check.when(
+            !named,
+            &format!("{at}.namespace"),
+            "name the namespace of the Application or Kustomization",
+        );
     }
 }
 
 fn check_api(at: &str, name: &str, url: &str, token_file: &str, ca_file: &str, check: &mut Check) {
     let parsed = reqwest::Url::parse(url).ok();
-    let here = parsed.as_ref().is_some_and(|url| matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]")));
+    let here = parsed
+        .as_ref()
+        .is_some_and(|url| matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]")));
     let good = parsed.is_some_and(|url| {
         (url.scheme() == "https" || url.scheme() == "http" && here)
             && url.username().is_empty()
@@ -151,9 +266,21 @@ fn check_api(at: &str, name: &str, url: &str, token_file: &str, ca_file: &str, c
             && url.query().is_none()
             && url.fragment().is_none()
     });
-    check.when(!good, &format!("{at}.{name}"), "must be an `https://` URL without credentials; `http://` is allowed only on loopback");
-    check.when(token_file.is_empty() || !is_file(token_file), &format!("{at}.token_file"), "must be the absolute path of the token file");
-    check.when(!is_file(ca_file), &format!("{at}.ca_file"), "must be empty or an absolute path");
+    check.when(
+        !good,
+        &format!("{at}.{name}"),
+        "must be an `https://` URL without credentials; `http://` is allowed only on loopback",
+    );
+    check.when(
+        token_file.is_empty() || !is_file(token_file),
+        &format!("{at}.token_file"),
+        "must be the absolute path of the token file",
+    );
+    check.when(
+        !is_file(ca_file),
+        &format!("{at}.ca_file"),
+        "must be empty or an absolute path",
+    );
 }
 
 fn is_safe(c: char) -> bool {
@@ -161,31 +288,49 @@ fn is_safe(c: char) -> bool {
 }
 
 fn is_name(text: &str) -> bool {
-    !text.trim().is_empty() && text.len() <= 200 && !text.contains(['<', '>']) && !text.chars().any(char::is_control)
+    !text.trim().is_empty()
+        && text.len() <= 200
+        && !text.contains(['<', '>'])
+        && !text.chars().any(char::is_control)
 }
 
 /// Accepts an empty text, or an absolute path that is safe inside single quotes.
 fn is_file(text: &str) -> bool {
-    text.is_empty() || text.starts_with('/') && !text.contains(['\'', '"']) && !text.chars().any(char::is_control)
+    text.is_empty()
+        || text.starts_with('/')
+            && !text.contains(['\'', '"'])
+            && !text.chars().any(char::is_control)
 }
 
 /// Accepts a Kubernetes name (RFC 1123), including dots, which most kinds of objects allow.
 pub(crate) fn is_label(text: &str) -> bool {
-    let ends = text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.ends_with(|c: char| c.is_ascii_alphanumeric());
-    ends && text.len() <= 253 && text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '.'))
+    let ends = text.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && text.ends_with(|c: char| c.is_ascii_alphanumeric());
+    ends && text.len() <= 253
+        && text
+            .chars()
+            .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '.'))
 }
 
 /// Accepts a safe subset of the names that git allows (git-check-ref-format).
 fn is_branch(text: &str) -> bool {
     let part = |part: &str| {
-        !part.is_empty() && !part.starts_with(['.', '-']) && !part.ends_with('.') && !part.ends_with(".lock") && part.chars().all(is_safe)
+        !part.is_empty()
+            && !part.starts_with(['.', '-'])
+            && !part.ends_with('.')
+            && !part.ends_with(".lock")
+            && part.chars().all(is_safe)
     };
     text.len() <= 200 && text.split('/').all(part) && !text.contains("..")
 }
 
 fn is_path(text: &str) -> bool {
     let text = text.trim_matches('/');
-    let part = |part: &str| !part.is_empty() && !matches!(part, "." | ".." | ".git") && !part.chars().any(char::is_control);
+    let part = |part: &str| {
+        !part.is_empty()
+            && !matches!(part, "." | ".." | ".git")
+            && !part.chars().any(char::is_control)
+    };
     text.is_empty() || text.len() <= 500 && text.split('/').all(part)
 }
 
@@ -218,42 +363,99 @@ mod tests {
             },
             ..GitOpsEntry::default()
         };
-        GitOpsSettings { entries: vec![entry], ..GitOpsSettings::default() }
+        GitOpsSettings {
+            entries: vec![entry],
+            ..GitOpsSettings::default()
+        }
     }
 
     fn problem(change: impl FnOnce(&mut GitOpsSettings)) -> Vec<String> {
         let mut settings = good();
         change(&mut settings);
-        settings.problems().into_iter().map(|problem| problem.key).collect()
+        settings
+            .problems()
+            .into_iter()
+            .map(|problem| problem.key)
+            .collect()
     }
 
     #[test]
     fn reports_each_invalid_key() {
         assert_eq!(good().problems(), []);
-        assert_eq!(problem(|s| s.entries[0].repository = "git@host:team/deploy.git".into()), ["entries[0].repository"]);
-        assert_eq!(problem(|s| s.entries[0].repository = "ssh://git:secret@host/r".into()), ["entries[0].repository"]);
-        assert_eq!(problem(|s| s.entries[0].repository = "ssh://-oProxyCommand=x/r".into()), ["entries[0].repository"]);
-        assert_eq!(problem(|s| s.entries[0].repository = "https://me@host/r".into()).len(), 2, "the account, and no token");
-        assert_eq!(problem(|s| s.entries[0].ssh_key_file = String::new()), ["entries[0].ssh_key_file"]);
-        assert_eq!(problem(|s| s.entries[0].ssh_key_file = "/a'; rm -rf /'".into()), ["entries[0].ssh_key_file"]);
-        assert_eq!(problem(|s| s.entries[0].branch = "--all".into()), ["entries[0].branch"]);
-        assert_eq!(problem(|s| s.entries[0].branch = "a..b".into()), ["entries[0].branch"]);
-        assert_eq!(problem(|s| s.entries[0].path = "a/../../etc".into()), ["entries[0].path"]);
-        assert_eq!(problem(|s| s.entries[0].forge.api_url = "http://api.github.com".into()), ["entries[0].forge.api_url"]);
-        assert_eq!(problem(|s| s.entries[0].forge.project = "deploy".into()), ["entries[0].forge.project"]);
-        assert_eq!(problem(|s| s.entries[0].controller.namespace = String::new()), ["entries[0].controller.namespace"]);
-        assert_eq!(problem(|s| s.author_email = "picket <x>".into()), ["author_email"]);
+        assert_eq!(
+            problem(|s| s.entries[0].repository = "git@host:team/deploy.git".into()),
+            ["entries[0].repository"]
+        );
+        assert_eq!(
+            problem(|s| s.entries[0].repository = "ssh://git:secret@host/r".into()),
+            ["entries[0].repository"]
+        );
+        assert_eq!(
+            problem(|s| s.entries[0].repository = "ssh://-oProxyCommand=x/r".into()),
+            ["entries[0].repository"]
+        );
+        assert_eq!(
+            problem(|s| s.entries[0].repository = "https://me@host/r".into()).len(),
+            2,
+            "the account, and no token"
+        );
+        assert_eq!(
+            problem(|s| s.entries[0].ssh_key_file = String::new()),
+            ["entries[0].ssh_key_file"]
+        );
+        assert_eq!(
+            problem(|s| s.entries[0].ssh_key_file = "/a'; rm -rf /'".into()),
+            ["entries[0].ssh_key_file"]
+        );
+        assert_eq!(
+            problem(|s| s.entries[0].branch = "--all".into()),
+            ["entries[0].branch"]
+        );
+        assert_eq!(
+            problem(|s| s.entries[0].branch = "a..b".into()),
+            ["entries[0].branch"]
+        );
+        assert_eq!(
+            problem(|s| s.entries[0].path = "a/../../etc".into()),
+            ["entries[0].path"]
+        );
+        assert_eq!(
+            problem(|s| s.entries[0].forge.api_url = "http://api.github.com".into()),
+            ["entries[0].forge.api_url"]
+        );
+        assert_eq!(
+            problem(|s| s.entries[0].forge.project = "deploy".into()),
+            ["entries[0].forge.project"]
+        );
+        assert_eq!(
+            problem(|s| s.entries[0].controller.namespace = String::new()),
+            ["entries[0].controller.namespace"]
+        );
+        assert_eq!(
+            problem(|s| s.author_email = "picket <x>".into()),
+            ["author_email"]
+        );
         assert_eq!(problem(|s| s.git_timeout_s = 0), ["git_timeout_s"]);
-        assert_eq!(problem(|s| s.entries.push(s.entries[0].clone())), ["entries[1].namespaces"]);
+        assert_eq!(
+            problem(|s| s.entries.push(s.entries[0].clone())),
+            ["entries[1].namespaces"]
+        );
     }
 
     #[test]
     fn an_unknown_key_is_refused() {
-        let read = serde_json::from_str::<GitOpsSettings>(r#"{"entries": [{"cluster": "east", "branche": "main"}]}"#);
+        let read = serde_json::from_str::<GitOpsSettings>(
+            r#"{"entries": [{"cluster": "east", "branche": "main"}]}"#,
+        );
         assert!(read.unwrap_err().to_string().contains("branche"));
-        let read: GitOpsSettings =
-            serde_json::from_str(r#"{"entries": [{"controller": {"kind": "argocd"}, "forge": {"kind": "gitlab"}}]}"#).unwrap();
-        assert_eq!((read.entries[0].controller.kind, read.entries[0].forge.kind), (ControllerKind::ArgoCd, ForgeKind::GitLab));
+        let read: GitOpsSettings = serde_json::from_str(
+            r#"{"entries": [{"controller": {"kind": "argocd"}, "forge": {"kind": "gitlab"}}]}"#,
+        )
+        .unwrap();
+        assert_eq!(
+            (read.entries[0].controller.kind, read.entries[0].forge.kind),
+            (ControllerKind::ArgoCd, ForgeKind::GitLab)
+        );
         assert_eq!(read.entries[0].branch, "main");
     }
 }

@@ -9,9 +9,17 @@ use super::{EditResult, lines, scalar};
 /// Returns an error if there is no such list or it is empty.
 pub(crate) fn append(source: &str, key: &str, text: &str) -> EditResult<String> {
     let documents = parse(source)?;
-    let [document] = documents.as_slice() else { return Err("the file must contain exactly one document".to_owned()) };
-    let list = document.root.as_ref().and_then(|root| root.get(key)).ok_or_else(|| format!("it has no `{key}`"))?;
-    let (Kind::List(items), false) = (&list.kind, list.has_anchor_or_tag) else { return Err(format!("`{key}` is not a plain list")) };
+    let [document] = documents.as_slice() else {
+        return Err("the file must contain exactly one document".to_owned());
+    };
+    let list = document
+        .root
+        .as_ref()
+        .and_then(|root| root.get(key))
+        .ok_or_else(|| format!("it has no `{key}`"))?;
+    let (Kind::List(items), false) = (&list.kind, list.has_anchor_or_tag) else {
+        return Err(format!("`{key}` is not a plain list"));
+    };
     let last = items.last().ok_or_else(|| format!("`{key}` is empty"))?;
     let (at, added) = if list.is_flow {
         (last.last(source), format!(", {}", scalar::key(text)))
@@ -19,10 +27,19 @@ pub(crate) fn append(source: &str, key: &str, text: &str) -> EditResult<String> 
         let at = lines::end(source, last.last(source));
         let newline = lines::line_break(source);
         // The dash is before the item.
-        let dash = source[..last.start].rfind('-').ok_or("an item without a dash")?;
+        let dash = source[..last.start]
+            .rfind('-')
+            .ok_or("an item without a dash")?;
         let indent = " ".repeat(lines::column(source, dash));
-        let lead = if source[..at].ends_with('\n') { "" } else { newline };
-        (at, format!("{lead}{indent}- {}{newline}", scalar::key(text)))
+        let lead = if source[..at].ends_with('\n') {
+            ""
+        } else {
+            newline
+        };
+        (
+            at,
+            format!("{lead}{indent}- {}{newline}", scalar::key(text)),
+        )
     };
     let mut edited = source.to_owned();
     edited.insert_str(at, &added);

@@ -17,10 +17,17 @@ type Replacement = (Range<usize>, String);
 /// verify the result by parsing it.
 pub(crate) fn set(source: &str, index: usize, pointer: &str, value: &Value) -> EditResult<String> {
     let documents = parse(source)?;
-    let root = documents.get(index).and_then(|document| document.root.as_ref()).ok_or("the document is empty")?;
+    let root = documents
+        .get(index)
+        .and_then(|document| document.root.as_ref())
+        .ok_or("the document is empty")?;
     let steps = pointer::steps(pointer);
     let to_error = |why: String| format!("{pointer} cannot be edited in place: {why}");
-    let piece = if value.is_null() { removal(source, root, &steps) } else { writing(source, root, &steps, value) };
+    let piece = if value.is_null() {
+        removal(source, root, &steps)
+    } else {
+        writing(source, root, &steps, value)
+    };
     let (range, text) = piece.map_err(to_error)?;
     let mut edited = source.to_owned();
     edited.replace_range(range, &text);
@@ -36,9 +43,16 @@ fn deepest<'a>(root: &'a Node, steps: &[String]) -> EditResult<(Vec<&'a Node>, u
             return Err("the path contains an anchor, an alias, a tag or a merge key".to_owned());
         }
         let next = match &at.kind {
-            Kind::List(items) => Some(step.parse().ok().and_then(|n: usize| items.get(n)).ok_or("the list has no such item")?),
+            Kind::List(items) => Some(
+                step.parse()
+                    .ok()
+                    .and_then(|n: usize| items.get(n))
+                    .ok_or("the list has no such item")?,
+            ),
             Kind::Map(_) => at.get(step),
-            Kind::Scalar(..) | Kind::Alias => return Err("the path passes through a scalar".to_owned()),
+            Kind::Scalar(..) | Kind::Alias => {
+                return Err("the path passes through a scalar".to_owned());
+            }
         };
         match next {
             Some(next) => path.push(next),
@@ -54,7 +68,9 @@ fn writing(source: &str, root: &Node, steps: &[String], value: &Value) -> EditRe
     if taken < steps.len() {
         return insertion(source, at, &steps[taken..], value);
     }
-    let Kind::Scalar(old, style) = &at.kind else { return Err("it is not a scalar".to_owned()) };
+    let Kind::Scalar(old, style) = &at.kind else {
+        return Err("it is not a scalar".to_owned());
+    };
     if at.has_anchor_or_tag {
         return Err("it has an anchor or a tag".to_owned());
     }
@@ -64,35 +80,62 @@ fn writing(source: &str, root: &Node, steps: &[String], value: &Value) -> EditRe
     if at.is_unwritten() {
         return Err("it has no value".to_owned());
     }
-    if source.get(at.start..at.end).is_none_or(|text| text.contains('\n')) {
+    if source
+        .get(at.start..at.end)
+        .is_none_or(|text| text.contains('\n'))
+    {
         return Err("it spans several lines".to_owned());
     }
     Ok((at.start..at.end, scalar::text(value, Some(*style))?))
 }
 
 /// Inserts new entries into an existing map.
-fn insertion(source: &str, map: &Node, missing: &[String], value: &Value) -> EditResult<Replacement> {
+fn insertion(
+    source: &str,
+    map: &Node,
+    missing: &[String],
+    value: &Value,
+) -> EditResult<Replacement> {
     if !matches!(map.kind, Kind::Map(_)) {
         return Err("its parent is not a map".to_owned());
     }
     let value = scalar::text(value, None)?;
     if map.is_flow {
-        let inner = missing.iter().skip(1).map(|step| format!("{{{}: ", scalar::key(step))).collect::<String>();
-        let entry = format!("{}: {inner}{value}{}", scalar::key(&missing[0]), "}".repeat(missing.len() - 1));
+        let inner = missing
+            .iter()
+            .skip(1)
+            .map(|step| format!("{{{}: ", scalar::key(step)))
+            .collect::<String>();
+        let entry = format!(
+            "{}: {inner}{value}{}",
+            scalar::key(&missing[0]),
+            "}".repeat(missing.len() - 1)
+        );
         return Ok(match map.entries().last() {
             Some((key, last)) => {
-                let end = if last.is_unwritten() { key.end } else { last.last(source) };
+                let end = if last.is_unwritten() {
+                    key.end
+                } else {
+                    last.last(source)
+                };
                 (end..end, format!(", {entry}"))
             }
             None => (map.start..map.end, format!("{{{entry}}}")),
         });
     }
     let (first, _) = map.entries().first().ok_or("its parent is empty")?;
-    let (indent, newline) = (lines::column(source, first.start), lines::line_break(source));
+    let (indent, newline) = (
+        lines::column(source, first.start),
+        lines::line_break(source),
+    );
     let mut text = String::new();
     for (depth, step) in missing.iter().enumerate() {
         text += &format!("{}{}:", " ".repeat(indent + 2 * depth), scalar::key(step));
-        text += &if depth + 1 == missing.len() { format!(" {value}{newline}") } else { newline.to_owned() };
+        text += &if depth + 1 == missing.len() {
+            format!(" {value}{newline}")
+        } else {
+            newline.to_owned()
+        };
     }
     let at = lines::end(source, map.last(source));
     if !source[..at].ends_with('\n') {
@@ -112,12 +155,23 @@ fn removal(source: &str, root: &Node, steps: &[String]) -> EditResult<Replacemen
         depth -= 1;
     }
     let parent = path[depth - 1];
-    let Some((key, value)) = parent.entries().iter().find(|(key, _)| key.text() == Some(steps[depth - 1].as_str())) else {
+    let Some((key, value)) = parent
+        .entries()
+        .iter()
+        .find(|(key, _)| key.text() == Some(steps[depth - 1].as_str()))
+    else {
         return Err("it is an item of a list".to_owned());
     };
     if parent.is_flow || !lines::is_first(source, key.start) {
         return Err("it shares its line with something else".to_owned());
     }
-    let last = if value.is_unwritten() { key.end } else { value.last(source) };
-    Ok((lines::start(source, key.start)..lines::end(source, last), String::new()))
+    let last = if value.is_unwritten() {
+        key.end
+    } else {
+        value.last(source)
+    };
+    Ok((
+        lines::start(source, key.start)..lines::end(source, last),
+        String::new(),
+    ))
 }

@@ -2,25 +2,43 @@
 
 /// Returns the start of the line that contains `at`.
 pub(super) fn start(source: &str, at: usize) -> usize {
-    source.get(..at).and_then(|before| before.rfind('\n')).map_or(0, |newline| newline + 1)
+    source
+        .get(..at)
+        .and_then(|before| before.rfind('\n'))
+        .map_or(0, |newline| newline + 1)
 }
 
 /// Returns the end of the line that contains `at`, including its line break.
 pub(super) fn end(source: &str, at: usize) -> usize {
-    source.get(at..).and_then(|after| after.find('\n')).map_or(source.len(), |newline| at + newline + 1)
+    source
+        .get(at..)
+        .and_then(|after| after.find('\n'))
+        .map_or(source.len(), |newline| at + newline + 1)
 }
 
 /// Returns the number of characters between the start of the line and `at`.
 pub(super) fn column(source: &str, at: usize) -> usize {
-    source.get(start(source, at)..at).unwrap_or_default().chars().count()
+    source
+        .get(start(source, at)..at)
+        .unwrap_or_default()
+        .chars()
+        .count()
 }
 
 /// Returns true if only spaces precede `at` in its line.
 pub(super) fn is_first(source: &str, at: usize) -> bool {
-    source.get(start(source, at)..at).unwrap_or_default().chars().all(|c| c == ' ')
+    source
+        .get(start(source, at)..at)
+        .unwrap_or_default()
+        .chars()
+        .all(|c| c == ' ')
 }
 
 /// Returns the line break used in the text.
 pub(super) fn line_break(source: &str) -> &'static str {
-    if source.contains("\r\n") { "\r\n" } else { "\n" }
+    if source.contains("\r\n") {
+        "\r\n"
+    } else {
+        "\n"
+    }
 }

@@ -17,13 +17,19 @@ pub(crate) fn value(node: &Node) -> EditResult<Value> {
     match &node.kind {
         Kind::Scalar(text, ScalarStyle::Plain) => Ok(plain(text)),
         Kind::Scalar(text, _) => Ok(Value::String(text.clone())),
-        Kind::List(items) => items.iter().map(value).collect::<EditResult<Vec<_>>>().map(Value::Array),
+        Kind::List(items) => items
+            .iter()
+            .map(value)
+            .collect::<EditResult<Vec<_>>>()
+            .map(Value::Array),
         Kind::Map(entries) => {
             let mut map = Map::new();
             for (key, part) in entries {
                 match key.text() {
                     Some("<<") => return Err("it uses a merge key".to_owned()),
-                    Some(text) if !key.has_anchor_or_tag => map.insert(text.to_owned(), value(part)?),
+                    Some(text) if !key.has_anchor_or_tag => {
+                        map.insert(text.to_owned(), value(part)?)
+                    }
                     _ => return Err("it has a key that is not plain text".to_owned()),
                 };
             }
@@ -47,11 +53,20 @@ fn number(text: &str) -> Option<Value> {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     if !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit()) {
         let text = text.strip_prefix('+').unwrap_or(text);
-        return text.parse::<i64>().map(Value::from).or_else(|_| text.parse::<u64>().map(Value::from)).ok();
+        return text
+            .parse::<i64>()
+            .map(Value::from)
+            .or_else(|_| text.parse::<u64>().map(Value::from))
+            .ok();
     }
     let is_float = digits.starts_with(|c: char| c.is_ascii_digit() || c == '.')
         && digits.bytes().any(|b| b.is_ascii_digit())
-        && digits.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'E' | b'+' | b'-'));
-    let number = text.parse::<f64>().ok().filter(|number| is_float && number.is_finite())?;
+        && digits
+            .bytes()
+            .all(|b| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'E' | b'+' | b'-'));
+    let number = text
+        .parse::<f64>()
+        .ok()
+        .filter(|number| is_float && number.is_finite())?;
     serde_json::Number::from_f64(number).map(Value::Number)
 }

@@ -16,7 +16,9 @@ pub(super) fn text(value: &Value, previous_style: Option<ScalarStyle>) -> EditRe
         (Value::Number(number), _) => Ok(number.to_string()),
         (Value::Bool(flag), _) => Ok(flag.to_string()),
         (Value::String(text), Some(ScalarStyle::DoubleQuoted)) => Ok(quoted(text)),
-        (Value::String(text), Some(ScalarStyle::SingleQuoted)) if text.chars().all(|c| !c.is_control()) => {
+        (Value::String(text), Some(ScalarStyle::SingleQuoted))
+            if text.chars().all(|c| !c.is_control()) =>
+        {
             Ok(format!("'{}'", text.replace('\'', "''")))
         }
         (Value::String(text), _) if is_plain(text) => Ok(text.clone()),
@@ -36,16 +38,28 @@ fn quoted(text: &str) -> String {
 pub(super) fn is_plain(text: &str) -> bool {
     let safe = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/');
     let begins = text.starts_with(|c: char| c.is_ascii_alphabetic());
-    let word = begins && text.chars().all(safe) && !RESERVED_WORDS.contains(&text.to_ascii_lowercase().as_str());
+    let word = begins
+        && text.chars().all(safe)
+        && !RESERVED_WORDS.contains(&text.to_ascii_lowercase().as_str());
     (word || is_quantity(text)) && resolve::plain(text) == Value::String(text.to_owned())
 }
 
 fn is_quantity(text: &str) -> bool {
-    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    end > 0 && matches!(&text[end..], "m" | "k" | "M" | "G" | "T" | "P" | "Ki" | "Mi" | "Gi" | "Ti" | "Pi")
+    let end = text
+        .find(|c: char| !c.is_ascii_digit())
+        .unwrap_or(text.len());
+    end > 0
+        && matches!(
+            &text[end..],
+            "m" | "k" | "M" | "G" | "T" | "P" | "Ki" | "Mi" | "Gi" | "Ti" | "Pi"
+        )
 }
 
 /// Writes a key of a map.
 pub(super) fn key(text: &str) -> String {
-    if is_plain(text) { text.to_owned() } else { quoted(text) }
+    if is_plain(text) {
+        text.to_owned()
+    } else {
+        quoted(text)
+    }
 }

@@ -11,7 +11,13 @@ use std::ops::Range;
 /// # Errors
 /// Returns an error if one of the entries shares its lines with others. The caller MUST verify
 /// the result by parsing it.
-pub(crate) fn splice(source: &str, index: usize, pointer: &str, from: &str, from_index: usize) -> EditResult<String> {
+pub(crate) fn splice(
+    source: &str,
+    index: usize,
+    pointer: &str,
+    from: &str,
+    from_index: usize,
+) -> EditResult<String> {
     let (old, old_column) = lines_of(source, index, pointer)?;
     let (new, new_column) = lines_of(from, from_index, pointer)?;
     let mut text = shifted(&from[new], new_column, old_column)?;
@@ -26,17 +32,35 @@ pub(crate) fn splice(source: &str, index: usize, pointer: &str, from: &str, from
 /// Returns the range of an entry's lines, and its column.
 fn lines_of(source: &str, index: usize, pointer: &str) -> EditResult<(Range<usize>, usize)> {
     let documents = parse(source)?;
-    let root = documents.get(index).and_then(|document| document.root.as_ref()).ok_or("the document is empty")?;
+    let root = documents
+        .get(index)
+        .and_then(|document| document.root.as_ref())
+        .ok_or("the document is empty")?;
     let steps = pointer::steps(pointer);
-    let (last, path) = steps.split_last().ok_or("cannot replace the whole document")?;
-    let parent = path.iter().try_fold(root, |at: &Node, step| at.get(step)).ok_or_else(|| format!("{pointer} does not exist"))?;
-    let entry = parent.entries().iter().find(|(key, _)| key.text() == Some(last.as_str()));
+    let (last, path) = steps
+        .split_last()
+        .ok_or("cannot replace the whole document")?;
+    let parent = path
+        .iter()
+        .try_fold(root, |at: &Node, step| at.get(step))
+        .ok_or_else(|| format!("{pointer} does not exist"))?;
+    let entry = parent
+        .entries()
+        .iter()
+        .find(|(key, _)| key.text() == Some(last.as_str()));
     let (key, value) = entry.ok_or_else(|| format!("{pointer} does not exist"))?;
     if parent.is_flow || !lines::is_first(source, key.start) {
         return Err(format!("{pointer} shares its line with something else"));
     }
-    let end = if value.is_unwritten() { key.end } else { value.last(source) };
-    Ok((lines::start(source, key.start)..lines::end(source, end), lines::column(source, key.start)))
+    let end = if value.is_unwritten() {
+        key.end
+    } else {
+        value.last(source)
+    };
+    Ok((
+        lines::start(source, key.start)..lines::end(source, end),
+        lines::column(source, key.start),
+    ))
 }
 
 /// Indents the lines for another column.
@@ -44,7 +68,10 @@ fn shifted(text: &str, from: usize, to: usize) -> EditResult<String> {
     if from == to {
         return Ok(text.to_owned());
     }
-    let (less, more) = (" ".repeat(from.saturating_sub(to)), " ".repeat(to.saturating_sub(from)));
+    let (less, more) = (
+        " ".repeat(from.saturating_sub(to)),
+        " ".repeat(to.saturating_sub(from)),
+    );
     let mut moved = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
         if line.trim().is_empty() {
@@ -52,7 +79,9 @@ fn shifted(text: &str, from: usize, to: usize) -> EditResult<String> {
             continue;
         }
         moved += &more;
-        moved += line.strip_prefix(&less).ok_or("its lines cannot be re-indented")?;
+        moved += line
+            .strip_prefix(&less)
+            .ok_or("its lines cannot be re-indented")?;
     }
     Ok(moved)
 }

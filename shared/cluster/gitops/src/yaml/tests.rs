@@ -69,8 +69,19 @@ fn differing(from: &str, to: &str) -> (Vec<String>, Vec<String>) {
     let (old, new): (Vec<_>, Vec<_>) = (from.lines().collect(), to.lines().collect());
     let same_before = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
     let rest = old.len().min(new.len()) - same_before;
-    let same_after = old.iter().rev().zip(new.iter().rev()).take(rest).take_while(|(a, b)| a == b).count();
-    let cut = |lines: &[&str]| lines[same_before..lines.len() - same_after].iter().map(|line| (*line).to_owned()).collect();
+    let same_after = old
+        .iter()
+        .rev()
+        .zip(new.iter().rev())
+        .take(rest)
+        .take_while(|(a, b)| a == b)
+        .count();
+    let cut = |lines: &[&str]| {
+        lines[same_before..lines.len() - same_after]
+            .iter()
+            .map(|line| (*line).to_owned())
+            .collect()
+    };
     (cut(&old), cut(&new))
 }
 
@@ -79,37 +90,103 @@ fn keeps_scalar_style_and_comment() {
     let made = edited(MANIFEST, 1, "/spec/replicas", &json!(5));
     assert_eq!(
         differing(MANIFEST, &made),
-        (vec!["  replicas: 3  # see the capacity plan".into()], vec!["  replicas: 5  # see the capacity plan".into()])
+        (
+            vec!["  replicas: 3  # see the capacity plan".into()],
+            vec!["  replicas: 5  # see the capacity plan".into()]
+        )
     );
-    let made = edited(MANIFEST, 1, "/spec/template/spec/containers/1/resources/limits/memory", &json!("1Gi"));
-    assert_eq!(differing(MANIFEST, &made).1, ["            memory: \"1Gi\" # measured"]);
-    let made = edited(MANIFEST, 1, "/spec/template/spec/containers/1/resources/requests/cpu", &json!("2"));
-    assert_eq!(differing(MANIFEST, &made).1, ["            cpu: \"2\""], "text that looks like a number is quoted");
-    let made = edited(MANIFEST, 1, "/spec/template/spec/containers/1/image", &json!("cart:3"));
+    let made = edited(
+        MANIFEST,
+        1,
+        "/spec/template/spec/containers/1/resources/limits/memory",
+        &json!("1Gi"),
+    );
+    assert_eq!(
+        differing(MANIFEST, &made).1,
+        ["            memory: \"1Gi\" # measured"]
+    );
+    let made = edited(
+        MANIFEST,
+        1,
+        "/spec/template/spec/containers/1/resources/requests/cpu",
+        &json!("2"),
+    );
+    assert_eq!(
+        differing(MANIFEST, &made).1,
+        ["            cpu: \"2\""],
+        "text that looks like a number is quoted"
+    );
+    let made = edited(
+        MANIFEST,
+        1,
+        "/spec/template/spec/containers/1/image",
+        &json!("cart:3"),
+    );
     assert_eq!(differing(MANIFEST, &made).1, ["      - image: 'cart:3'"]);
 }
 
 #[test]
 fn inserts_missing_fields() {
-    let made = edited(MANIFEST, 1, "/spec/template/spec/containers/1/resources/requests/memory", &json!("1Gi"));
-    assert_eq!(differing(MANIFEST, &made), (vec![], vec!["            memory: 1Gi".into()]));
-    let made = edited(MANIFEST, 1, "/spec/template/spec/containers/0/resources/limits/memory", &json!("1Gi"));
+    let made = edited(
+        MANIFEST,
+        1,
+        "/spec/template/spec/containers/1/resources/requests/memory",
+        &json!("1Gi"),
+    );
     assert_eq!(
         differing(MANIFEST, &made),
-        (vec![], vec!["        resources:".into(), "          limits:".into(), "            memory: 1Gi".into()])
+        (vec![], vec!["            memory: 1Gi".into()])
+    );
+    let made = edited(
+        MANIFEST,
+        1,
+        "/spec/template/spec/containers/0/resources/limits/memory",
+        &json!("1Gi"),
+    );
+    assert_eq!(
+        differing(MANIFEST, &made),
+        (
+            vec![],
+            vec![
+                "        resources:".into(),
+                "          limits:".into(),
+                "            memory: 1Gi".into()
+            ]
+        )
     );
     let at = "/spec/template/metadata/annotations/kubectl.kubernetes.io~1restartedAt";
     let made = edited(MANIFEST, 1, at, &json!("2023-11-14T22:13:20Z"));
-    let lines = ["    metadata:", "      annotations:", "        kubectl.kubernetes.io/restartedAt: \"2023-11-14T22:13:20Z\""];
+    let lines = [
+        "    metadata:",
+        "      annotations:",
+        "        kubectl.kubernetes.io/restartedAt: \"2023-11-14T22:13:20Z\"",
+    ];
     assert_eq!(differing(MANIFEST, &made).1, lines);
     let made = edited(MANIFEST, 1, "/metadata/labels/new", &json!("yes"));
-    assert_eq!(differing(MANIFEST, &made).1, ["  labels: {app: cart, tier: \"1\", new: \"yes\"}"]);
-    let made = edited(MANIFEST, 1, "/spec/strategy/rollingUpdate/maxSurge", &json!(1));
-    assert_eq!(differing(MANIFEST, &made).1, ["    rollingUpdate: {maxSurge: 1}"]);
+    assert_eq!(
+        differing(MANIFEST, &made).1,
+        ["  labels: {app: cart, tier: \"1\", new: \"yes\"}"]
+    );
+    let made = edited(
+        MANIFEST,
+        1,
+        "/spec/strategy/rollingUpdate/maxSurge",
+        &json!(1),
+    );
+    assert_eq!(
+        differing(MANIFEST, &made).1,
+        ["    rollingUpdate: {maxSurge: 1}"]
+    );
     let made = edited("spec:\n  a: 1", 0, "/spec/b", &json!(2));
     assert_eq!(made, "spec:\n  a: 1\n  b: 2\n");
-    assert_eq!(edited("a: |\n  text\n\n", 0, "/b", &json!(2)), "a: |\n  text\nb: 2\n\n");
-    assert_eq!(edited("a: 1\r\nb: 2\r\n", 0, "/c", &json!(3)), "a: 1\r\nb: 2\r\nc: 3\r\n");
+    assert_eq!(
+        edited("a: |\n  text\n\n", 0, "/b", &json!(2)),
+        "a: |\n  text\nb: 2\n\n"
+    );
+    assert_eq!(
+        edited("a: 1\r\nb: 2\r\n", 0, "/c", &json!(3)),
+        "a: 1\r\nb: 2\r\nc: 3\r\n"
+    );
 }
 
 #[test]
@@ -140,7 +217,11 @@ fn rejects_unsafe_edits() {
         let why = set(text, 0, pointer, &json!("x")).unwrap_err();
         assert!(why.contains(word), "{text:?} {pointer}: {why}");
     }
-    assert!(parse("a: {{ .Values.x }}\n").and_then(|d| value(d[0].root.as_ref().unwrap())).is_err());
+    assert!(
+        parse("a: {{ .Values.x }}\n")
+            .and_then(|d| value(d[0].root.as_ref().unwrap()))
+            .is_err()
+    );
     assert!(parse("a: 1\na: 2\n").is_err(), "twice the same key");
     assert!(parse(&"[".repeat(10_000)).is_err());
     assert!(parse(&"- ".repeat(10_000)).is_err());
@@ -151,26 +232,42 @@ fn splice_keeps_comments() {
     let old = "kind: D\nspec:\n  template:\n    # first\n    a: 1\n    b: |\n      x\n  z: 1\n";
     let new = "spec:\n    z: 2\n    template:\n        a: 2\nkind: D\n";
     let made = splice(new, 0, "/spec/template", old, 0).unwrap();
-    assert_eq!(made, "spec:\n    z: 2\n    template:\n      # first\n      a: 1\n      b: |\n        x\nkind: D\n");
-    assert_eq!(read(&made, 0)["spec"]["template"], read(old, 0)["spec"]["template"]);
+    assert_eq!(
+        made,
+        "spec:\n    z: 2\n    template:\n      # first\n      a: 1\n      b: |\n        x\nkind: D\n"
+    );
+    assert_eq!(
+        read(&made, 0)["spec"]["template"],
+        read(old, 0)["spec"]["template"]
+    );
     assert!(splice("spec: {template: {}}\n", 0, "/spec/template", old, 0).is_err());
 }
 
 #[test]
 fn appends_list_item() {
     assert_eq!(
-        append("resources:\n- a.yaml # x\n\nnamespace: s\n", "resources", "b.yaml").unwrap(),
+        append(
+            "resources:\n- a.yaml # x\n\nnamespace: s\n",
+            "resources",
+            "b.yaml"
+        )
+        .unwrap(),
         "resources:\n- a.yaml # x\n- b.yaml\n\nnamespace: s\n"
     );
-    assert_eq!(append("resources:\n  - a.yaml", "resources", "b.yaml").unwrap(), "resources:\n  - a.yaml\n  - b.yaml\n");
-    assert_eq!(append("resources: [a.yaml]\n", "resources", "b.yaml").unwrap(), "resources: [a.yaml, b.yaml]\n");
+    assert_eq!(
+        append("resources:\n  - a.yaml", "resources", "b.yaml").unwrap(),
+        "resources:\n  - a.yaml\n  - b.yaml\n"
+    );
+    assert_eq!(
+        append("resources: [a.yaml]\n", "resources", "b.yaml").unwrap(),
+        "resources: [a.yaml, b.yaml]\n"
+    );
     assert!(append("resources: []\n", "resources", "b.yaml").is_err());
 }
 
 #[test]
 fn emitted_yaml_round_trips() {
-    let object =
-        json!({"a": {"b": [{"c": 1, "d": [{"e": "x"}, {"e": "no"}]}, {}], "f": {}}, "g": "1e3", "h": "a: b", "i": null, "j": "2020-01-01"});
+    let object = json!({"a": {"b": [{"c": 1, "d": [{"e": "x"}, {"e": "no"}]}, {}], "f": {}}, "g": "1e3", "h": "a: b", "i": null, "j": "2020-01-01"});
     assert_eq!(read(&emit(&object), 0), object);
 }
 
@@ -178,23 +275,48 @@ fn emitted_yaml_round_trips() {
 fn manifests() -> impl Strategy<Value = String> {
     let note = prop_oneof![Just(""), Just("  # why"), Just(" # a: b")];
     let quote = prop_oneof![Just(""), Just("'"), Just("\"")];
-    let gap = prop_oneof![Just(""), Just("\n"), Just("  # replicas: 7\n"), Just("\n# left: here\n\n")];
+    let gap = prop_oneof![
+        Just(""),
+        Just("\n"),
+        Just("  # replicas: 7\n"),
+        Just("\n# left: here\n\n")
+    ];
     let end = prop_oneof![Just("\n"), Just("\r\n")];
-    (0..40u32, note, quote, gap, 1..5usize, any::<bool>(), any::<bool>(), end).prop_map(
-        |(replicas, note, quote, gap, indent, dashed, flow, end)| {
-            let (i, dash) = (" ".repeat(indent), if dashed { " ".repeat(indent) } else { String::new() });
+    (
+        0..40u32,
+        note,
+        quote,
+        gap,
+        1..5usize,
+        any::<bool>(),
+        any::<bool>(),
+        end,
+    )
+        .prop_map(|(replicas, note, quote, gap, indent, dashed, flow, end)| {
+            let (i, dash) = (
+                " ".repeat(indent),
+                if dashed {
+                    " ".repeat(indent)
+                } else {
+                    String::new()
+                },
+            );
             let limits = if flow {
-                format!("resources: {{limits: {{memory: {quote}{replicas}Mi{quote}}}, requests: {{cpu: 250m}}}}{note}\n")
+                format!(
+                    "resources: {{limits: {{memory: {quote}{replicas}Mi{quote}}}, requests: \
+                     {{cpu: 250m}}}}{note}\n"
+                )
             } else {
-                format!("resources:\n{i}{i}{dash}  {i}limits:{note}\n{i}{i}{dash}  {i}{i}memory: {quote}{replicas}Mi{quote}{note}\n")
+                format!(
+                    "resources:\n{i}{i}{dash}  {i}limits:{note}\n{i}{i}{dash}  {i}{i}memory: {quote}{replicas}Mi{quote}{note}\n"
+                )
             };
             format!(
                 "kind: Deployment{note}\nspec:\n{i}replicas: {replicas}{note}\n{gap}{i}template:\n{i}{i}text: |\n{i}{i}{i}replicas: 9\n\n{i}{i}{i}  x\n{gap}{i}{i}containers:\n\
                  {i}{i}{dash}- name: proxy\n{gap}{i}{i}{dash}- name: cart{note}\n{i}{i}{dash}  {limits}{gap}---\nkind: Other\nspec: {{replicas: {replicas}}}\n"
             )
             .replace('\n', end)
-        },
-    )
+        })
 }
 
 proptest! {

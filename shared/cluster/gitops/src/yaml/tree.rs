@@ -60,7 +60,10 @@ impl Node {
 
     /// Returns the value of a key in a mapping.
     pub(crate) fn get(&self, key: &str) -> Option<&Self> {
-        self.entries().iter().find(|(name, _)| name.text() == Some(key)).map(|(_, value)| value)
+        self.entries()
+            .iter()
+            .find(|(name, _)| name.text() == Some(key))
+            .map(|(_, value)| value)
     }
 
     /// Returns true if there is no text, as after `key:`.
@@ -72,12 +75,25 @@ impl Node {
     /// comments and white space.
     pub(crate) fn last(&self, source: &str) -> usize {
         match &self.kind {
-            Kind::List(items) if !self.is_flow => items.last().map_or(self.start, |item| item.last(source)),
+            Kind::List(items) if !self.is_flow => {
+                items.last().map_or(self.start, |item| item.last(source))
+            }
             Kind::Map(entries) if !self.is_flow => {
-                entries.last().map_or(self.start, |(key, value)| if value.is_unwritten() { key.last(source) } else { value.last(source) })
+                entries.last().map_or(self.start, |(key, value)| {
+                    if value.is_unwritten() {
+                        key.last(source)
+                    } else {
+                        value.last(source)
+                    }
+                })
             }
             Kind::Scalar(_, ScalarStyle::Literal | ScalarStyle::Folded) => {
-                self.start + source.get(self.start..self.end).unwrap_or_default().trim_end().len()
+                self.start
+                    + source
+                        .get(self.start..self.end)
+                        .unwrap_or_default()
+                        .trim_end()
+                        .len()
             }
             _ => self.end,
         }
@@ -104,19 +120,40 @@ pub(crate) fn parse(source: &str) -> EditResult<Vec<Document>> {
         if nodes > NODES_MAX {
             return Err(format!("it has more than {NODES_MAX} nodes"));
         }
-        let node = |kind, is_flow, has_anchor_or_tag| Node { kind, start: range.start, end: range.end, is_flow, has_anchor_or_tag };
+        let node = |kind, is_flow, has_anchor_or_tag| Node {
+            kind,
+            start: range.start,
+            end: range.end,
+            is_flow,
+            has_anchor_or_tag,
+        };
         let begun = |kind, style, anchor: usize, tagged: bool| OpenCollection {
             node: node(kind, style == StructureStyle::Flow, anchor != 0 || tagged),
             key: None,
         };
         match event {
             Event::DocumentStart(..) => documents.push(Document { root: None }),
-            Event::SequenceStart(style, anchor, tag) => open.push(begun(Kind::List(Vec::new()), style, anchor, tag.is_some())),
-            Event::MappingStart(style, anchor, tag) => open.push(begun(Kind::Map(Vec::new()), style, anchor, tag.is_some())),
+            Event::SequenceStart(style, anchor, tag) => {
+                open.push(begun(Kind::List(Vec::new()), style, anchor, tag.is_some()))
+            }
+            Event::MappingStart(style, anchor, tag) => {
+                open.push(begun(Kind::Map(Vec::new()), style, anchor, tag.is_some()))
+            }
             Event::Scalar(text, style, anchor, tag) => {
                 // A key without a value has an empty scalar.
-                let kind = Kind::Scalar(if range.is_empty() { String::new() } else { text.into_owned() }, style);
-                put(&mut documents, &mut open, node(kind, false, anchor != 0 || tag.is_some()))?;
+                let kind = Kind::Scalar(
+                    if range.is_empty() {
+                        String::new()
+                    } else {
+                        text.into_owned()
+                    },
+                    style,
+                );
+                put(
+                    &mut documents,
+                    &mut open,
+                    node(kind, false, anchor != 0 || tag.is_some()),
+                )?;
             }
             Event::Alias(_) => put(&mut documents, &mut open, node(Kind::Alias, false, true))?,
             Event::SequenceEnd | Event::MappingEnd => {
@@ -132,15 +169,23 @@ pub(crate) fn parse(source: &str) -> EditResult<Vec<Document>> {
 
 fn put(documents: &mut [Document], open: &mut [OpenCollection], node: Node) -> EditResult<()> {
     let Some(parent) = open.last_mut() else {
-        let document = documents.last_mut().ok_or("unexpected content before the first document")?;
+        let document = documents
+            .last_mut()
+            .ok_or("unexpected content before the first document")?;
         document.root = Some(node);
         return Ok(());
     };
     match (&mut parent.node.kind, parent.key.take()) {
         (Kind::List(items), _) => items.push(node),
         (Kind::Map(entries), Some(key)) => {
-            if entries.iter().any(|(other, _)| other.text().is_some() && other.text() == key.text()) {
-                return Err(format!("duplicate key `{}`", key.text().unwrap_or_default()));
+            if entries
+                .iter()
+                .any(|(other, _)| other.text().is_some() && other.text() == key.text())
+            {
+                return Err(format!(
+                    "duplicate key `{}`",
+                    key.text().unwrap_or_default()
+                ));
             }
             entries.push((key, node));
         }

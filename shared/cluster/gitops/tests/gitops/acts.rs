@@ -10,11 +10,17 @@ use picket_executor_conformance::claimed;
 async fn apply(repository: &Repository, entry: &str, token: u64, work: &Work) -> Receipt {
     let executor = repository.executor();
     let before = executor.prepare(work).await.unwrap();
-    executor.execute(&claimed(entry, work, token), &before, NOW).await.unwrap()
+    executor
+        .execute(&claimed(entry, work, token), &before, NOW)
+        .await
+        .unwrap()
 }
 
 fn undo(work: &Work, receipt: &Receipt) -> Work {
-    Work::Undo { action: work.action().clone(), receipt: receipt.clone() }
+    Work::Undo {
+        action: work.action().clone(),
+        receipt: receipt.clone(),
+    }
 }
 
 async fn refused(repository: &Repository, work: &Work) -> String {
@@ -29,13 +35,29 @@ async fn commit_has_trailers_and_changes_one_line() {
     let repository = Repository::new();
     let head = repository.head();
     let receipt = apply(&repository, "act-1", 7, &scale(5)).await;
-    assert_eq!(repository.show(CART).unwrap(), cart(2, 5), "comments and all");
     assert_eq!(
-        (receipt.resource_version_before.as_str(), receipt.resource_version_after.as_str()),
+        repository.show(CART).unwrap(),
+        cart(2, 5),
+        "comments and all"
+    );
+    assert_eq!(
+        (
+            receipt.resource_version_before.as_str(),
+            receipt.resource_version_after.as_str()
+        ),
         (head.as_str(), repository.head().as_str())
     );
-    assert_eq!((&receipt.before["/spec/replicas"], &receipt.after["/spec/replicas"]), (&3.into(), &5.into()));
-    assert_eq!((receipt.object.kind.as_str(), receipt.object.name.as_str()), ("git/Deployment", "cart"));
+    assert_eq!(
+        (
+            &receipt.before["/spec/replicas"],
+            &receipt.after["/spec/replicas"]
+        ),
+        (&3.into(), &5.into())
+    );
+    assert_eq!(
+        (receipt.object.kind.as_str(), receipt.object.name.as_str()),
+        ("git/Deployment", "cart")
+    );
     let message = repository.message("main");
     assert_eq!(
         message.lines().collect::<Vec<_>>(),
@@ -50,21 +72,39 @@ async fn commit_has_trailers_and_changes_one_line() {
     );
     let told = repository.git_bare(&["log", "-1", "--format=%an <%ae> %ct %P", "main"]);
     assert_eq!(told, format!("picket <picket@localhost> 1700000000 {head}"));
-    assert_eq!(repository.executor().prepare(&work(Remediation::RolloutRestart)).await.unwrap().token.map(|t| t.0), Some(7));
+    assert_eq!(
+        repository
+            .executor()
+            .prepare(&work(Remediation::RolloutRestart))
+            .await
+            .unwrap()
+            .token
+            .map(|t| t.0),
+        Some(7)
+    );
 }
 
 #[tokio::test]
 async fn undo_restores_bytes_and_keeps_other_changes() {
-    let limit = work(Remediation::SetMemoryLimit { container: "proxy".into(), limit_bytes: 1 << 30 });
+    let limit = work(Remediation::SetMemoryLimit {
+        container: "proxy".into(),
+        limit_bytes: 1 << 30,
+    });
     let repository = Repository::new();
     let receipt = apply(&repository, "act-1", 7, &limit).await;
     apply(&repository, "act-2", 8, &undo(&limit, &receipt)).await;
     assert_eq!(repository.show(CART).unwrap(), cart(2, 3));
-    assert!(repository.message("main").contains(&format!("Picket-Undoes: {}", receipt.resource_version_after)));
+    assert!(repository.message("main").contains(&format!(
+        "Picket-Undoes: {}",
+        receipt.resource_version_after
+    )));
     // Another person changed a different field of the same file.
     let repository = Repository::new();
     let receipt = apply(&repository, "act-1", 7, &limit).await;
-    let theirs = repository.show(CART).unwrap().replace("replicas: 3", "replicas: 4");
+    let theirs = repository
+        .show(CART)
+        .unwrap()
+        .replace("replicas: 3", "replicas: 4");
     repository.commit("by hand", &[(CART, &theirs)]);
     apply(&repository, "act-2", 8, &undo(&limit, &receipt)).await;
     assert_eq!(repository.show(CART).unwrap(), cart(2, 4));
@@ -72,7 +112,10 @@ async fn undo_restores_bytes_and_keeps_other_changes() {
 
 #[tokio::test]
 async fn undo_of_rollback_keeps_other_changes() {
-    let (repository, rollback) = (Repository::new(), work(Remediation::Rollback { to_revision: 1 }));
+    let (repository, rollback) = (
+        Repository::new(),
+        work(Remediation::Rollback { to_revision: 1 }),
+    );
     let receipt = apply(&repository, "act-1", 7, &rollback).await;
     assert_eq!(repository.show(CART).unwrap(), cart(1, 3));
     repository.commit("by hand", &[(CART, &cart(1, 4))]);
@@ -86,41 +129,94 @@ async fn undo_requires_latest_action_commit() {
     let receipt = apply(&repository, "act-1", 7, &scale(5)).await;
     apply(&repository, "act-2", 8, &scale(7)).await;
     repository.commit("by hand", &[(CART, &cart(2, 5))]);
-    assert!(refused(&repository, &undo(&scale(5), &receipt)).await.contains("another act"));
+    assert!(
+        refused(&repository, &undo(&scale(5), &receipt))
+            .await
+            .contains("another act")
+    );
     let mut strange = receipt.clone();
-    strange.after.insert("/commit/Picket-Action-Id".into(), "act-9".into());
-    assert!(refused(&repository, &undo(&scale(5), &strange)).await.contains("stamp"));
+    strange
+        .after
+        .insert("/commit/Picket-Action-Id".into(), "act-9".into());
+    assert!(
+        refused(&repository, &undo(&scale(5), &strange))
+            .await
+            .contains("stamp")
+    );
     strange = receipt;
     strange.resource_version_after = "0".repeat(40);
-    assert!(refused(&repository, &undo(&scale(5), &strange)).await.contains("not on the branch"));
+    assert!(
+        refused(&repository, &undo(&scale(5), &strange))
+            .await
+            .contains("not on the branch")
+    );
 }
 
 #[tokio::test]
 async fn quarantine_is_added_to_kustomization() {
     let (repository, quarantine) = (Repository::new(), work(Remediation::Quarantine));
     let receipt = apply(&repository, "act-1", 7, &quarantine).await;
-    let policy = repository.show("clusters/east/shop/picket-quarantine-cart.yaml").unwrap();
-    assert!(policy.starts_with("apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata:\n"), "{policy}");
-    assert!(policy.contains("    matchLabels:\n      app: cart\n") && policy.contains("port: 53"), "{policy}");
+    let policy = repository
+        .show("clusters/east/shop/picket-quarantine-cart.yaml")
+        .unwrap();
+    assert!(
+        policy.starts_with("apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata:\n"),
+        "{policy}"
+    );
+    assert!(
+        policy.contains("    matchLabels:\n      app: cart\n") && policy.contains("port: 53"),
+        "{policy}"
+    );
     let kustomization = "clusters/east/shop/kustomization.yaml";
     assert_eq!(
         repository.show(kustomization).unwrap(),
         "# what is delivered\nresources:\n- cart.yaml\n- volume.yaml\n- picket-quarantine-cart.yaml\n"
     );
     apply(&repository, "act-2", 8, &undo(&quarantine, &receipt)).await;
-    assert!(repository.show("clusters/east/shop/picket-quarantine-cart.yaml").unwrap().contains("picket.dev/quarantine: lifted"));
+    assert!(
+        repository
+            .show("clusters/east/shop/picket-quarantine-cart.yaml")
+            .unwrap()
+            .contains("picket.dev/quarantine: lifted")
+    );
     apply(&repository, "act-3", 9, &quarantine).await;
-    assert_eq!(repository.show("clusters/east/shop/picket-quarantine-cart.yaml").unwrap(), policy);
-    assert_eq!(repository.show(kustomization).unwrap().matches("quarantine").count(), 1);
-    assert_eq!(repository.git_bare(&["diff", "--stat", "main~3..main", "--", CART]), "", "the manifest is not touched");
+    assert_eq!(
+        repository
+            .show("clusters/east/shop/picket-quarantine-cart.yaml")
+            .unwrap(),
+        policy
+    );
+    assert_eq!(
+        repository
+            .show(kustomization)
+            .unwrap()
+            .matches("quarantine")
+            .count(),
+        1
+    );
+    assert_eq!(
+        repository.git_bare(&["diff", "--stat", "main~3..main", "--", CART]),
+        "",
+        "the manifest is not touched"
+    );
 }
 
 #[tokio::test]
 async fn rejects_unsupported_changes_with_reason() {
     let folder = |file: &str| format!("clusters/east/shop/{file}");
     let cases: Vec<(&str, String, String, Work)> = vec![
-        ("no manifest below", folder("x.yaml"), String::new(), work_on("pay", Remediation::RolloutRestart)),
-        ("2 manifests define it", folder("twin.yaml"), cart(2, 3), scale(5)),
+        (
+            "no manifest below",
+            folder("x.yaml"),
+            String::new(),
+            work_on("pay", Remediation::RolloutRestart),
+        ),
+        (
+            "2 manifests define it",
+            folder("twin.yaml"),
+            cart(2, 3),
+            scale(5),
+        ),
         (
             "sets the replicas",
             folder("over/kustomization.yaml"),
@@ -133,62 +229,121 @@ async fn rejects_unsupported_changes_with_reason() {
             "patches:\n- path: p.yaml\n  target: {kind: Deployment, name: cart}\n".into(),
             scale(5),
         ),
-        ("patches cart", folder("over/kustomization.yaml"), "patches:\n- patch: x\n  target: {labelSelector: a=b}\n".into(), scale(5)),
-        ("changes names", folder("over/kustomization.yaml"), "namePrefix: x-\n".into(), scale(5)),
+        (
+            "patches cart",
+            folder("over/kustomization.yaml"),
+            "patches:\n- patch: x\n  target: {labelSelector: a=b}\n".into(),
+            scale(5),
+        ),
+        (
+            "changes names",
+            folder("over/kustomization.yaml"),
+            "namePrefix: x-\n".into(),
+            scale(5),
+        ),
         (
             "sets images",
             folder("over/kustomization.yaml"),
             "images: [{name: a, newTag: b}]\n".into(),
             work(Remediation::Rollback { to_revision: 1 }),
         ),
-        ("namespace other", folder("kustomization.yaml"), "namespace: other\nresources: [cart.yaml]\n".into(), scale(5)),
-        ("Helm chart", folder("Chart.yaml"), "name: shop\n".into(), scale(5)),
+        (
+            "namespace other",
+            folder("kustomization.yaml"),
+            "namespace: other\nresources: [cart.yaml]\n".into(),
+            scale(5),
+        ),
+        (
+            "Helm chart",
+            folder("Chart.yaml"),
+            "name: shop\n".into(),
+            scale(5),
+        ),
         (
             "cannot be read",
             folder("templates/cart.yaml"),
-            "kind: Deployment\nmetadata: {name: cart}\nspec:\n  x: {{ .Values.x }}\n  {{- y }}\n".into(),
+            "kind: Deployment\nmetadata: {name: cart}\nspec:\n  x: {{ .Values.x }}\n  {{- y }}\n"
+                .into(),
             scale(5),
         ),
-        ("its replicas are", CART.into(), cart(2, 3).replace("replicas: 3", "replicas: \"{{ .Values.n }}\""), scale(5)),
-        ("anchor", CART.into(), cart(2, 3).replace("replicas: 3", "replicas: &n 3"), scale(5)),
+        (
+            "its replicas are",
+            CART.into(),
+            cart(2, 3).replace("replicas: 3", "replicas: \"{{ .Values.n }}\""),
+            scale(5),
+        ),
+        (
+            "anchor",
+            CART.into(),
+            cart(2, 3).replace("replicas: 3", "replicas: &n 3"),
+            scale(5),
+        ),
         (
             "picket.dev/managed",
             CART.into(),
-            cart(2, 3).replace("  namespace: shop", "  namespace: shop\n  labels: {picket.dev/managed: \"false\"}"),
+            cart(2, 3).replace(
+                "  namespace: shop",
+                "  namespace: shop\n  labels: {picket.dev/managed: \"false\"}",
+            ),
             scale(5),
         ),
         (
             "already in the desired state",
             folder("x.yaml"),
             String::new(),
-            work(Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 512 << 20 }),
+            work(Remediation::SetMemoryLimit {
+                container: "cart".into(),
+                limit_bytes: 512 << 20,
+            }),
         ),
-        ("has 3 replicas, not 2", folder("x.yaml"), String::new(), work(Remediation::Scale { replicas: 3, from: 2 })),
+        (
+            "has 3 replicas, not 2",
+            folder("x.yaml"),
+            String::new(),
+            work(Remediation::Scale {
+                replicas: 3,
+                from: 2,
+            }),
+        ),
         (
             "no container",
             folder("x.yaml"),
             String::new(),
-            work(Remediation::SetMemoryLimit { container: "nobody".into(), limit_bytes: 1 << 30 }),
+            work(Remediation::SetMemoryLimit {
+                container: "nobody".into(),
+                limit_bytes: 1 << 30,
+            }),
         ),
         (
             "already requests \"10Gi\"",
             folder("x.yaml"),
             String::new(),
-            work(Remediation::ExpandVolume { claim: "data-cart".into(), size_bytes: 5 << 30 }),
+            work(Remediation::ExpandVolume {
+                claim: "data-cart".into(),
+                size_bytes: 5 << 30,
+            }),
         ),
         (
             "only through the cluster's API",
             folder("x.yaml"),
             String::new(),
-            work(Remediation::RenewCertificate { secret: "cart-tls".into() }),
+            work(Remediation::RenewCertificate {
+                secret: "cart-tls".into(),
+            }),
         ),
         (
             "not picket's",
             folder("picket-quarantine-cart.yaml"),
-            "kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {podSelector: {}}\n".into(),
+            "kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {podSelector: {}}\n"
+                .into(),
             work(Remediation::Quarantine),
         ),
-        ("not a valid Kubernetes name", folder("x.yaml"), String::new(), work_on("--all\ncart", Remediation::RolloutRestart)),
+        (
+            "not a valid Kubernetes name",
+            folder("x.yaml"),
+            String::new(),
+            work_on("--all\ncart", Remediation::RolloutRestart),
+        ),
     ];
     for (words, path, text, work) in cases {
         let repository = Repository::new();
@@ -203,19 +358,46 @@ async fn rejects_unsupported_changes_with_reason() {
 #[tokio::test]
 async fn a_rollback_needs_a_history() {
     let repository = Repository::new();
-    repository.commit("moved", &[("clusters/east/shop/pay.yaml", &cart(1, 3).replace("name: cart", "name: pay"))]);
-    let why = refused(&repository, &work_on("pay", Remediation::Rollback { to_revision: 1 })).await;
+    repository.commit(
+        "moved",
+        &[(
+            "clusters/east/shop/pay.yaml",
+            &cart(1, 3).replace("name: cart", "name: pay"),
+        )],
+    );
+    let why = refused(
+        &repository,
+        &work_on("pay", Remediation::Rollback { to_revision: 1 }),
+    )
+    .await;
     assert!(why.contains("no other pod template"), "{why}");
-    apply(&repository, "act-1", 7, &work(Remediation::Rollback { to_revision: 1 })).await;
+    apply(
+        &repository,
+        "act-1",
+        7,
+        &work(Remediation::Rollback { to_revision: 1 }),
+    )
+    .await;
     let why = refused(&repository, &work(Remediation::Rollback { to_revision: 1 })).await;
-    assert!(why.contains("rolled back already"), "must not roll forward: {why}");
+    assert!(
+        why.contains("rolled back already"),
+        "must not roll forward: {why}"
+    );
 }
 
 #[tokio::test]
 async fn a_namespace_without_an_entry_is_not_touched() {
     let repository = Repository::new();
     let service = picket_core::ids::ServiceId::new("west", "shop", "cart");
-    let elsewhere = Work::Do { action: picket_core::action::Action { service: service.clone(), remediation: Remediation::RolloutRestart } };
+    let elsewhere = Work::Do {
+        action: picket_core::action::Action {
+            service: service.clone(),
+            remediation: Remediation::RolloutRestart,
+        },
+    };
     assert!(refused(&repository, &elsewhere).await.contains("no entry"));
-    assert!(!repository.executor().serves(&service) && repository.executor().serves(&scale(5).action().service));
+    assert!(
+        !repository.executor().serves(&service)
+            && repository.executor().serves(&scale(5).action().service)
+    );
 }

@@ -14,21 +14,55 @@ use std::time::Duration;
 async fn exactly_one_concurrent_push_wins() {
     for _ in 0..5 {
         let repository = Repository::new();
-        let executors = [repository.executor_with(&repository.settings(), "a"), repository.executor_with(&repository.settings(), "b")];
-        let works = [scale(5), work(Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 1 << 30 })];
-        let befores = [executors[0].prepare(&works[0]).await.unwrap(), executors[1].prepare(&works[1]).await.unwrap()];
-        let claims = [claimed("act-1", &works[0], 7), claimed("act-2", &works[1], 8)];
-        let (first, second) =
-            tokio::join!(executors[0].execute(&claims[0], &befores[0], NOW), executors[1].execute(&claims[1], &befores[1], NOW));
+        let executors = [
+            repository.executor_with(&repository.settings(), "a"),
+            repository.executor_with(&repository.settings(), "b"),
+        ];
+        let works = [
+            scale(5),
+            work(Remediation::SetMemoryLimit {
+                container: "cart".into(),
+                limit_bytes: 1 << 30,
+            }),
+        ];
+        let befores = [
+            executors[0].prepare(&works[0]).await.unwrap(),
+            executors[1].prepare(&works[1]).await.unwrap(),
+        ];
+        let claims = [
+            claimed("act-1", &works[0], 7),
+            claimed("act-2", &works[1], 8),
+        ];
+        let (first, second) = tokio::join!(
+            executors[0].execute(&claims[0], &befores[0], NOW),
+            executors[1].execute(&claims[1], &befores[1], NOW)
+        );
         let won = [first.is_ok(), second.is_ok()];
         assert!(won[0] != won[1], "{first:?} {second:?}");
-        assert!([first, second].iter().any(|answer| matches!(answer, Err(PortError::Conflict { .. }))));
-        for ((executor, (work, before)), (entry, token)) in
-            executors.iter().zip(works.iter().zip(&befores)).zip([("act-1", 7), ("act-2", 8)]).rev()
+        assert!(
+            [first, second]
+                .iter()
+                .any(|answer| matches!(answer, Err(PortError::Conflict { .. })))
+        );
+        for ((executor, (work, before)), (entry, token)) in executors
+            .iter()
+            .zip(works.iter().zip(&befores))
+            .zip([("act-1", 7), ("act-2", 8)])
+            .rev()
         {
-            let proof = executor.prove(&entry.into(), FencingToken(token), work, before, NOW).await.unwrap();
+            let proof = executor
+                .prove(&entry.into(), FencingToken(token), work, before, NOW)
+                .await
+                .unwrap();
             let landed = won[usize::from(entry == "act-2")];
-            assert!(if landed { matches!(proof, Proof::Effect(_)) } else { proof == Proof::Absence }, "{entry}: {proof:?}");
+            assert!(
+                if landed {
+                    matches!(proof, Proof::Effect(_))
+                } else {
+                    proof == Proof::Absence
+                },
+                "{entry}: {proof:?}"
+            );
         }
         assert_eq!(repository.commits(&[CART]), 3);
     }
@@ -43,9 +77,17 @@ async fn proof_is_correct_after_crash_at_any_point() {
         let claim = claimed("act-1", &scale(5), 7);
         let executor = repository.executor();
         // The future is dropped at an arbitrary point, which also terminates its git processes.
-        let answer = tokio::time::timeout(Duration::from_millis(step * 4), executor.execute(&claim, &before, NOW)).await;
+        let answer = tokio::time::timeout(
+            Duration::from_millis(step * 4),
+            executor.execute(&claim, &before, NOW),
+        )
+        .await;
         drop(executor);
-        let proof = repository.executor().prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
+        let proof = repository
+            .executor()
+            .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+            .await
+            .unwrap();
         match &proof {
             Proof::Effect(receipt) => {
                 assert_eq!(repository.show(CART).unwrap(), cart(2, 5));
@@ -63,10 +105,24 @@ async fn proof_is_correct_after_crash_at_any_point() {
         }
         let state = (repository.show(CART), repository.commits(&[CART]));
         drop(repository.executor().execute(&claim, &before, NOW).await);
-        assert_eq!((repository.show(CART), repository.commits(&[CART])), state, "nothing lands after the proof, and nothing twice");
-        assert_eq!(repository.executor().prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap(), proof);
+        assert_eq!(
+            (repository.show(CART), repository.commits(&[CART])),
+            state,
+            "nothing lands after the proof, and nothing twice"
+        );
+        assert_eq!(
+            repository
+                .executor()
+                .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+                .await
+                .unwrap(),
+            proof
+        );
     }
-    assert!(lost > 0 && landed + lost == 24, "{landed} landed, {lost} did not");
+    assert!(
+        lost > 0 && landed + lost == 24,
+        "{landed} landed, {lost} did not"
+    );
 }
 
 #[tokio::test]
@@ -74,9 +130,19 @@ async fn executes_from_fresh_mirror() {
     let repository = Repository::new();
     let before = repository.executor().prepare(&scale(5)).await.unwrap();
     let elsewhere = repository.executor_with(&repository.settings(), "elsewhere");
-    let receipt = elsewhere.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
-    let again = repository.executor().execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
-    assert_eq!(again, receipt, "the same commit, bit for bit, is there already");
+    let receipt = elsewhere
+        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .await
+        .unwrap();
+    let again = repository
+        .executor()
+        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .await
+        .unwrap();
+    assert_eq!(
+        again, receipt,
+        "the same commit, bit for bit, is there already"
+    );
 }
 
 #[tokio::test]
@@ -84,9 +150,15 @@ async fn an_effect_is_found_under_later_commits() {
     let repository = Repository::new();
     let executor = repository.executor();
     let before = executor.prepare(&scale(5)).await.unwrap();
-    let receipt = executor.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
+    let receipt = executor
+        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .await
+        .unwrap();
     repository.commit("by hand", &[(CART, &cart(3, 9))]);
-    let proof = executor.prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
+    let proof = executor
+        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .await
+        .unwrap();
     assert_eq!(proof, Proof::Effect(receipt));
 }
 
@@ -96,13 +168,27 @@ async fn a_rewritten_history_proves_nothing() {
     let executor = repository.executor();
     let before = executor.prepare(&scale(5)).await.unwrap();
     repository.rewrite();
-    let proof = executor.prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
-    assert!(matches!(&proof, Proof::Neither(why) if why.contains("rewritten")), "{proof:?}");
-    let late = executor.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await;
+    let proof = executor
+        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .await
+        .unwrap();
+    assert!(
+        matches!(&proof, Proof::Neither(why) if why.contains("rewritten")),
+        "{proof:?}"
+    );
+    let late = executor
+        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
     repository.git_bare(&["update-ref", "-d", "refs/heads/main"]);
-    let proof = executor.prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
-    assert!(matches!(&proof, Proof::Neither(why) if why.contains("does not exist")), "{proof:?}");
+    let proof = executor
+        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .await
+        .unwrap();
+    assert!(
+        matches!(&proof, Proof::Neither(why) if why.contains("does not exist")),
+        "{proof:?}"
+    );
 }
 
 #[tokio::test]
@@ -112,9 +198,22 @@ async fn ignores_forged_stamp_and_fence() {
     let before = executor.prepare(&scale(5)).await.unwrap();
     let forged = "picket: scale\n\nPicket-Action-Id: act-1\nPicket-Act: scale\nPicket-Fencing-Token: ns:east/shop 99\n";
     repository.commit(forged, &[(CART, &cart(2, 5))]);
-    let proof = executor.prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
-    assert!(matches!(&proof, Proof::Neither(why) if why.contains("has the entry's id")), "{proof:?}");
-    assert_eq!(executor.prepare(&work(Remediation::RolloutRestart)).await.unwrap().token, None);
+    let proof = executor
+        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .await
+        .unwrap();
+    assert!(
+        matches!(&proof, Proof::Neither(why) if why.contains("has the entry's id")),
+        "{proof:?}"
+    );
+    assert_eq!(
+        executor
+            .prepare(&work(Remediation::RolloutRestart))
+            .await
+            .unwrap()
+            .token,
+        None
+    );
 }
 
 #[tokio::test]
@@ -126,7 +225,8 @@ async fn fences_are_per_namespace_and_persistent() {
     executor.fence_all(FencingToken(9)).await.unwrap();
     let message = repository.message("main");
     assert!(
-        message.contains("Picket-Fencing-Token: ns:east/shop 9") && message.contains("Picket-Fencing-Token: ns:east/pay 9"),
+        message.contains("Picket-Fencing-Token: ns:east/shop 9")
+            && message.contains("Picket-Fencing-Token: ns:east/pay 9"),
         "{message}"
     );
     let fenced = repository.head();
@@ -134,10 +234,21 @@ async fn fences_are_per_namespace_and_persistent() {
     drop(executor);
     let executor = repository.executor_with(&settings, "another");
     executor.fence_all(FencingToken(9)).await.unwrap();
-    assert_eq!(repository.head(), fenced, "an existing fence is not raised again");
-    assert_eq!(repository.git_bare(&["diff", "--stat", "main~1", "main"]), "", "a fence changes no file");
+    assert_eq!(
+        repository.head(),
+        fenced,
+        "an existing fence is not raised again"
+    );
+    assert_eq!(
+        repository.git_bare(&["diff", "--stat", "main~1", "main"]),
+        "",
+        "a fence changes no file"
+    );
     executor.fence(&scale(5), FencingToken(12)).await.unwrap();
-    assert_eq!(executor.prepare(&scale(5)).await.unwrap().token, Some(FencingToken(12)));
+    assert_eq!(
+        executor.prepare(&scale(5)).await.unwrap().token,
+        Some(FencingToken(12))
+    );
 }
 
 #[tokio::test]
@@ -148,13 +259,29 @@ async fn protected_branch_refuses_with_reason() {
     std::fs::create_dir_all(hook.parent().unwrap()).unwrap();
     std::fs::write(&hook, "#!/bin/sh\necho 'main is frozen' >&2\nexit 1\n").unwrap();
     std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let answer = repository.executor().execute(&claimed("act-1", &scale(5), 7), &before, NOW).await;
-    assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("main is frozen")), "{answer:?}");
+    let answer = repository
+        .executor()
+        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .await;
+    assert!(
+        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("main is frozen")),
+        "{answer:?}"
+    );
     // The server refuses the fence too, so the proof must be retried.
-    let proof = repository.executor().prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await;
-    assert!(matches!(proof, Err(PortError::Unavailable { .. })), "{proof:?}");
+    let proof = repository
+        .executor()
+        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .await;
+    assert!(
+        matches!(proof, Err(PortError::Unavailable { .. })),
+        "{proof:?}"
+    );
     std::fs::remove_file(&hook).unwrap();
-    let proof = repository.executor().prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
+    let proof = repository
+        .executor()
+        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .await
+        .unwrap();
     assert_eq!(proof, Proof::Absence);
 }
 
@@ -170,9 +297,17 @@ async fn proof_finds_push_that_timed_out() {
     let mut settings = repository.settings();
     settings.git_timeout_s = 2;
     let executor = repository.executor_with(&settings, "state");
-    let answer = executor.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await;
-    assert!(matches!(answer, Err(PortError::Timeout { .. })), "{answer:?}");
-    let proof = executor.prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
+    let answer = executor
+        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .await;
+    assert!(
+        matches!(answer, Err(PortError::Timeout { .. })),
+        "{answer:?}"
+    );
+    let proof = executor
+        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .await
+        .unwrap();
     assert!(matches!(proof, Proof::Effect(_)), "{proof:?}");
 }
 
@@ -180,11 +315,21 @@ async fn proof_finds_push_that_timed_out() {
 async fn removes_stale_git_lock() {
     let repository = Repository::new();
     repository.executor().prepare(&scale(5)).await.unwrap();
-    let mut copies = std::fs::read_dir(repository.path().join("state")).unwrap().map(|entry| entry.unwrap().path());
+    let mut copies = std::fs::read_dir(repository.path().join("state"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
     let copy = copies.find(|path| path.is_dir()).unwrap();
     repository.commit("by hand", &[("README.md", "two carts\n")]);
     std::fs::write(copy.join("refs/picket/head.lock"), "").unwrap();
-    assert_eq!(repository.executor().prepare(&scale(5)).await.unwrap().resource_version, repository.head());
+    assert_eq!(
+        repository
+            .executor()
+            .prepare(&scale(5))
+            .await
+            .unwrap()
+            .resource_version,
+        repository.head()
+    );
 }
 
 #[tokio::test]
@@ -193,20 +338,30 @@ async fn open_rejects_locked_directory_and_bad_settings() {
     let _held = repository.executor();
     let good = repository.settings();
     let open = |settings: &picket_gitops::GitOpsSettings| {
-        picket_gitops::GitOpsExecutor::open(settings, &"east".into(), &repository.path().join("state"), Arc::new(|| NOW))
+        picket_gitops::GitOpsExecutor::open(
+            settings,
+            &"east".into(),
+            &repository.path().join("state"),
+            Arc::new(|| NOW),
+        )
     };
     assert!(matches!(open(&good), Err(GitOpsError::Locked(_))));
     let mut settings = repository.settings();
     settings.entries[0].branch = "..".into();
-    assert!(matches!(open(&settings), Err(GitOpsError::Settings(problem)) if problem.key == "entries[0].branch"));
+    assert!(
+        matches!(open(&settings), Err(GitOpsError::Settings(problem)) if problem.key == "entries[0].branch")
+    );
 }
 
 #[tokio::test]
 async fn ignores_unsigned_trailers_if_signers_are_configured() {
     let repository = Repository::new();
     let key = repository.path().join("picket.key");
-    let made =
-        std::process::Command::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-C", "picket", "-f"]).arg(&key).status().unwrap();
+    let made = std::process::Command::new("ssh-keygen")
+        .args(["-q", "-t", "ed25519", "-N", "", "-C", "picket", "-f"])
+        .arg(&key)
+        .status()
+        .unwrap();
     assert!(made.success());
     let public = std::fs::read_to_string(key.with_extension("key.pub")).unwrap();
     let signers = repository.path().join("signers");
@@ -216,15 +371,45 @@ async fn ignores_unsigned_trailers_if_signers_are_configured() {
     settings.allowed_signers_file = signers.display().to_string();
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale(5)).await.unwrap();
-    let receipt = executor.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
-    assert!(repository.git_bare(&["cat-file", "commit", "main"]).contains("BEGIN SSH SIGNATURE"));
-    let proof = executor.prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
+    let receipt = executor
+        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .await
+        .unwrap();
+    assert!(
+        repository
+            .git_bare(&["cat-file", "commit", "main"])
+            .contains("BEGIN SSH SIGNATURE")
+    );
+    let proof = executor
+        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .await
+        .unwrap();
     assert_eq!(proof, Proof::Effect(receipt));
     drop(executor);
     // An unsigned fence with the same email address counts only for an executor that
     // requires no signatures.
-    repository.executor_with(&repository.settings(), "unsigned").fence(&scale(5), FencingToken(40)).await.unwrap();
+    repository
+        .executor_with(&repository.settings(), "unsigned")
+        .fence(&scale(5), FencingToken(40))
+        .await
+        .unwrap();
     let restart = work(Remediation::RolloutRestart);
-    assert_eq!(repository.executor_with(&settings, "state").prepare(&restart).await.unwrap().token, Some(FencingToken(7)));
-    assert_eq!(repository.executor_with(&repository.settings(), "unsigned").prepare(&restart).await.unwrap().token, Some(FencingToken(40)));
+    assert_eq!(
+        repository
+            .executor_with(&settings, "state")
+            .prepare(&restart)
+            .await
+            .unwrap()
+            .token,
+        Some(FencingToken(7))
+    );
+    assert_eq!(
+        repository
+            .executor_with(&repository.settings(), "unsigned")
+            .prepare(&restart)
+            .await
+            .unwrap()
+            .token,
+        Some(FencingToken(40))
+    );
 }

@@ -38,7 +38,11 @@ impl Sink for Branch {
 
     async fn state(&self) -> Value {
         // A lifted policy has no effect.
-        json!(self.repository.show(self.file()).filter(|text| !text.contains("picket.dev/quarantine: lifted")))
+        json!(
+            self.repository
+                .show(self.file())
+                .filter(|text| !text.contains("picket.dev/quarantine: lifted"))
+        )
     }
 
     async fn changes(&self) -> u64 {
@@ -48,23 +52,39 @@ impl Sink for Branch {
     async fn change_externally(&self) {
         let state = self.repository.show(self.file());
         let (file, text) = match self.remediation {
-            Remediation::ExpandVolume { .. } => {
-                (VOLUME, state.unwrap().replace("storage: 10Gi", "storage: 15Gi").replace("storage: 20Gi", "storage: 30Gi"))
-            }
+            Remediation::ExpandVolume { .. } => (
+                VOLUME,
+                state
+                    .unwrap()
+                    .replace("storage: 10Gi", "storage: 15Gi")
+                    .replace("storage: 20Gi", "storage: 30Gi"),
+            ),
             Remediation::Quarantine => (
                 POLICY,
                 state
-                    .unwrap_or("kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {}\n".into())
+                    .unwrap_or(
+                        "kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {}\n"
+                            .into(),
+                    )
                     .replace("Egress", "Ingress"),
             ),
-            _ => (CART, cart(7, 4).replace("512Mi", "640Mi").replace("250m", "300m")),
+            _ => (
+                CART,
+                cart(7, 4).replace("512Mi", "640Mi").replace("250m", "300m"),
+            ),
         };
         self.repository.commit("by hand", &[(file, &text)]);
     }
 }
 
 async fn conforms(remediation: Remediation) {
-    picket_executor_conformance::all(|| async { Branch { repository: Repository::new(), remediation: remediation.clone() } }).await;
+    picket_executor_conformance::all(|| async {
+        Branch {
+            repository: Repository::new(),
+            remediation: remediation.clone(),
+        }
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -79,22 +99,39 @@ async fn rollback() {
 
 #[tokio::test]
 async fn scale() {
-    conforms(Remediation::Scale { replicas: 5, from: 3 }).await;
+    conforms(Remediation::Scale {
+        replicas: 5,
+        from: 3,
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn memory_limit() {
-    conforms(Remediation::SetMemoryLimit { container: "cart".into(), limit_bytes: 1 << 30 }).await;
+    conforms(Remediation::SetMemoryLimit {
+        container: "cart".into(),
+        limit_bytes: 1 << 30,
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn resources() {
-    conforms(Remediation::SetResources { container: "cart".into(), cpu_request_millicores: 1500, memory_bytes: 768 << 20 }).await;
+    conforms(Remediation::SetResources {
+        container: "cart".into(),
+        cpu_request_millicores: 1500,
+        memory_bytes: 768 << 20,
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn expand_volume() {
-    conforms(Remediation::ExpandVolume { claim: "data-cart".into(), size_bytes: 20 << 30 }).await;
+    conforms(Remediation::ExpandVolume {
+        claim: "data-cart".into(),
+        size_bytes: 20 << 30,
+    })
+    .await;
 }
 
 #[tokio::test]

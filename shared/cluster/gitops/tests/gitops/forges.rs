@@ -7,7 +7,9 @@ use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::claimed;
-use picket_gitops::{ForgeKind, ForgeSettings, GitOpsExecutor, GitOpsSettings, Route, Routed, Routes};
+use picket_gitops::{
+    ForgeKind, ForgeSettings, GitOpsExecutor, GitOpsSettings, Route, Routed, Routes,
+};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::process::Command;
@@ -31,8 +33,15 @@ struct Forge {
 }
 
 fn head_of(bare: &PathBuf, branch: &str) -> String {
-    let output = Command::new("git").current_dir(bare).args(["rev-parse", "--verify", branch]).output().unwrap();
-    assert!(output.status.success(), "a request for a branch that is not there: {branch}");
+    let output = Command::new("git")
+        .current_dir(bare)
+        .args(["rev-parse", "--verify", branch])
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "a request for a branch that is not there: {branch}"
+    );
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
@@ -40,9 +49,16 @@ fn github(project: &mut Project, asked: &RecordedRequest, bare: &PathBuf) -> (u1
     assert_eq!(asked.header("authorization"), "Bearer t0ken");
     assert_eq!(asked.header("accept"), "application/vnd.github+json");
     assert_eq!(asked.header("x-github-api-version"), "2022-11-28");
-    assert!(!asked.header("user-agent").is_empty(), "GitHub refuses requests without");
+    assert!(
+        !asked.header("user-agent").is_empty(),
+        "GitHub refuses requests without"
+    );
     if asked.is("GET", "/repos/team/deploy/pulls") {
-        assert!(asked.query.contains("state=all") && asked.query.contains("head=team%3Apicket%2F") && asked.query.contains("base=main"));
+        assert!(
+            asked.query.contains("state=all")
+                && asked.query.contains("head=team%3Apicket%2F")
+                && asked.query.contains("base=main")
+        );
         return (200, json!(project.requests));
     }
     if asked.is("POST", "/repos/team/deploy/pulls") {
@@ -60,23 +76,41 @@ fn github(project: &mut Project, asked: &RecordedRequest, bare: &PathBuf) -> (u1
         return (200, project.requests[0].clone());
     }
     if asked.path.ends_with("/check-runs") {
-        return (200, json!({"total_count": project.checks.as_array().map_or(0, Vec::len), "check_runs": project.checks}));
+        return (
+            200,
+            json!({"total_count": project.checks.as_array().map_or(0, Vec::len), "check_runs": project.checks}),
+        );
     }
     // GitHub reports "pending" as the combined state if there are no statuses.
-    assert!(asked.path.starts_with("/repos/team/deploy/commits/") && asked.path.ends_with("/status"), "{asked:?}");
-    (200, json!({"state": "pending", "total_count": 0, "statuses": []}))
+    assert!(
+        asked.path.starts_with("/repos/team/deploy/commits/") && asked.path.ends_with("/status"),
+        "{asked:?}"
+    );
+    (
+        200,
+        json!({"state": "pending", "total_count": 0, "statuses": []}),
+    )
 }
 
 fn gitlab(project: &mut Project, asked: &RecordedRequest, bare: &PathBuf) -> (u16, Value) {
     assert_eq!(asked.header("private-token"), "t0ken");
     let requests = "/api/v4/projects/team%2Fdeploy/merge_requests";
     if asked.is("GET", requests) {
-        assert!(asked.query.contains("source_branch=picket%2F") && asked.query.contains("target_branch=main"));
+        assert!(
+            asked.query.contains("source_branch=picket%2F")
+                && asked.query.contains("target_branch=main")
+        );
         return (200, json!(project.requests));
     }
     if asked.is("POST", requests) {
         let branch = asked.body["source_branch"].as_str().unwrap();
-        assert_eq!((&asked.body["target_branch"], &asked.body["remove_source_branch"]), (&json!("main"), &json!(true)));
+        assert_eq!(
+            (
+                &asked.body["target_branch"],
+                &asked.body["remove_source_branch"]
+            ),
+            (&json!("main"), &json!(true))
+        );
         let number = project.requests.len() + 1;
         let made = json!({"iid": number, "web_url": format!("https://gitlab.test/team/deploy/-/merge_requests/{number}"), "state": "opened",
             "source_branch": branch, "sha": head_of(bare, branch), "title": asked.body["title"], "description": asked.body["description"]});
@@ -84,12 +118,28 @@ fn gitlab(project: &mut Project, asked: &RecordedRequest, bare: &PathBuf) -> (u1
         return (201, made);
     }
     if asked.method == "PUT" {
-        assert_eq!((asked.path.as_str(), &asked.body), (format!("{requests}/1").as_str(), &json!({"state_event": "close"})));
+        assert_eq!(
+            (asked.path.as_str(), &asked.body),
+            (
+                format!("{requests}/1").as_str(),
+                &json!({"state_event": "close"})
+            )
+        );
         project.requests[0]["state"] = "closed".into();
         return (200, project.requests[0].clone());
     }
-    assert!(asked.is("GET", "/api/v4/projects/team%2Fdeploy/pipelines") && asked.query.contains("sha="), "{asked:?}");
-    (200, if project.checks.is_null() { json!([]) } else { json!([{"id": 41, "status": project.checks}]) })
+    assert!(
+        asked.is("GET", "/api/v4/projects/team%2Fdeploy/pipelines") && asked.query.contains("sha="),
+        "{asked:?}"
+    );
+    (
+        200,
+        if project.checks.is_null() {
+            json!([])
+        } else {
+            json!([{"id": 41, "status": project.checks}])
+        },
+    )
 }
 
 impl Forge {
@@ -101,15 +151,28 @@ impl Forge {
             if let Some(status) = project.broken {
                 return (status, json!({"message": "so it is"}));
             }
-            if kind == ForgeKind::GitLab { gitlab(&mut project, asked, &bare) } else { github(&mut project, asked, &bare) }
+            if kind == ForgeKind::GitLab {
+                gitlab(&mut project, asked, &bare)
+            } else {
+                github(&mut project, asked, &bare)
+            }
         });
         std::fs::write(repository.path().join("token"), "t0ken\n").unwrap();
-        Self { server: server.await, repository, project, kind }
+        Self {
+            server: server.await,
+            repository,
+            project,
+            kind,
+        }
     }
 
     fn settings(&self) -> GitOpsSettings {
         let mut settings = self.repository.settings();
-        let version = if self.kind == ForgeKind::GitLab { "/api/v4" } else { "" };
+        let version = if self.kind == ForgeKind::GitLab {
+            "/api/v4"
+        } else {
+            ""
+        };
         settings.entries[0].forge = ForgeSettings {
             kind: self.kind,
             api_url: format!("{}{version}", self.server.url),
@@ -125,11 +188,18 @@ impl Forge {
     }
 
     fn checks(&self, github: Value, gitlab: &str) {
-        self.project.lock().unwrap().checks = if self.kind == ForgeKind::GitLab { json!(gitlab) } else { json!([github]) };
+        self.project.lock().unwrap().checks = if self.kind == ForgeKind::GitLab {
+            json!(gitlab)
+        } else {
+            json!([github])
+        };
     }
 
     fn green(&self) {
-        self.checks(json!({"name": "ci", "status": "completed", "conclusion": "success"}), "success");
+        self.checks(
+            json!({"name": "ci", "status": "completed", "conclusion": "success"}),
+            "success",
+        );
     }
 
     async fn pending(&self, work: &Work, words: &str) {
@@ -138,7 +208,11 @@ impl Forge {
             Err(PortError::Unavailable { why, .. }) => assert!(why.contains(words), "{why}"),
             other => panic!("{other:?}"),
         }
-        assert_eq!(self.repository.head(), head, "opening a request has no effect");
+        assert_eq!(
+            self.repository.head(),
+            head,
+            "opening a request has no effect"
+        );
     }
 
     fn opened(&self) -> usize {
@@ -157,28 +231,56 @@ async fn opens_request_once_and_merges_after_checks() {
     for kind in FORGES {
         let forge = Forge::new(kind).await;
         forge.pending(&scale(5), "begun").await;
-        forge.checks(json!({"name": "ci", "status": "in_progress", "conclusion": null}), "running");
-        forge.pending(&scale(5), if kind == ForgeKind::GitLab { "pipeline 41: running" } else { "ci" }).await;
+        forge.checks(
+            json!({"name": "ci", "status": "in_progress", "conclusion": null}),
+            "running",
+        );
+        forge
+            .pending(
+                &scale(5),
+                if kind == ForgeKind::GitLab {
+                    "pipeline 41: running"
+                } else {
+                    "ci"
+                },
+            )
+            .await;
         assert_eq!(forge.opened(), 1);
         let request = forge.project.lock().unwrap().requests[0].to_string();
-        assert!(request.contains("scale east/shop/cart from 3 to 5 replicas") && request.contains(&scale(5).digest().0), "{request}");
+        assert!(
+            request.contains("scale east/shop/cart from 3 to 5 replicas")
+                && request.contains(&scale(5).digest().0),
+            "{request}"
+        );
         let branch = forge.branch(&scale(5));
         let requested = forge.repository.git_bare(&["rev-parse", &branch]);
         forge.green();
         // A change of another file does not invalidate the request.
-        forge.repository.commit("by hand", &[("README.md", "two carts\n")]);
+        forge
+            .repository
+            .commit("by hand", &[("README.md", "two carts\n")]);
         let head = forge.repository.head();
         let before = forge.executor().prepare(&scale(5)).await.unwrap();
         assert_eq!(before.resource_version, head);
-        let receipt = forge.executor().execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
+        let receipt = forge
+            .executor()
+            .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+            .await
+            .unwrap();
         assert_eq!(
-            forge.repository.git_bare(&["log", "-1", "--format=%P", "main"]),
+            forge
+                .repository
+                .git_bare(&["log", "-1", "--format=%P", "main"]),
             format!("{head} {requested}"),
             "a merge of the request"
         );
         assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 5));
         assert_eq!(forge.repository.show("README.md").unwrap(), "two carts\n");
-        let proof = forge.executor().prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
+        let proof = forge
+            .executor()
+            .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+            .await
+            .unwrap();
         assert_eq!(proof, Proof::Effect(receipt));
         assert_eq!(forge.opened(), 1);
     }
@@ -188,13 +290,22 @@ async fn opens_request_once_and_merges_after_checks() {
 async fn refuses_failed_checks_and_closed_request() {
     for kind in FORGES {
         let forge = Forge::new(kind).await;
-        forge.checks(json!({"name": "ci", "status": "completed", "conclusion": "failure"}), "failed");
+        forge.checks(
+            json!({"name": "ci", "status": "completed", "conclusion": "failure"}),
+            "failed",
+        );
         let answer = forge.executor().prepare(&scale(5)).await;
-        assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("have failed")), "{answer:?}");
+        assert!(
+            matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("have failed")),
+            "{answer:?}"
+        );
         forge.green();
         forge.project.lock().unwrap().requests[0]["state"] = "closed".into();
         let answer = forge.executor().prepare(&scale(5)).await;
-        assert!(matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("was closed without merging")), "{answer:?}");
+        assert!(
+            matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("was closed without merging")),
+            "{answer:?}"
+        );
         assert_eq!(forge.opened(), 1);
         assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 3));
     }
@@ -204,24 +315,52 @@ async fn refuses_failed_checks_and_closed_request() {
 async fn rebuilds_request_after_file_change() {
     let forge = Forge::new(ForgeKind::GitHub).await;
     forge.pending(&scale(5), "begun").await;
-    let first = forge.repository.git_bare(&["rev-parse", &forge.branch(&scale(5))]);
+    let first = forge
+        .repository
+        .git_bare(&["rev-parse", &forge.branch(&scale(5))]);
     forge.repository.commit("v3", &[(CART, &cart(3, 3))]);
     forge.pending(&scale(5), "begun").await;
-    let second = forge.repository.git_bare(&["rev-parse", &forge.branch(&scale(5))]);
+    let second = forge
+        .repository
+        .git_bare(&["rev-parse", &forge.branch(&scale(5))]);
     assert_ne!(first, second);
-    assert_eq!(forge.repository.git_bare(&["show", &format!("{second}:{CART}")]), cart(3, 5).trim_end());
+    assert_eq!(
+        forge
+            .repository
+            .git_bare(&["show", &format!("{second}:{CART}")]),
+        cart(3, 5).trim_end()
+    );
     assert_eq!(forge.opened(), 1, "the request follows its branch");
     // Commits that others add to the request's branch must not be merged.
     forge.green();
     let work_tree = forge.repository.path().join("other");
-    forge.repository.git(forge.repository.path(), &["clone", "--quiet", "--branch", &forge.branch(&scale(5)), "deploy.git", "other"]);
+    forge.repository.git(
+        forge.repository.path(),
+        &[
+            "clone",
+            "--quiet",
+            "--branch",
+            &forge.branch(&scale(5)),
+            "deploy.git",
+            "other",
+        ],
+    );
     std::fs::write(work_tree.join("README.md"), "slipped in\n").unwrap();
-    forge.repository.git(&work_tree, &["commit", "--quiet", "-a", "-m", "slipped in"]);
+    forge
+        .repository
+        .git(&work_tree, &["commit", "--quiet", "-a", "-m", "slipped in"]);
     forge.repository.git(&work_tree, &["push", "--quiet"]);
     let before = forge.executor().prepare(&scale(5)).await.unwrap();
-    forge.executor().execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
+    forge
+        .executor()
+        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .await
+        .unwrap();
     assert_eq!(
-        (forge.repository.show("README.md").unwrap(), forge.repository.show(CART).unwrap()),
+        (
+            forge.repository.show("README.md").unwrap(),
+            forge.repository.show(CART).unwrap()
+        ),
         ("a cart is a cart\n".into(), cart(3, 5))
     );
 }
@@ -232,26 +371,49 @@ async fn repeated_action_opens_new_request() {
     forge.green();
     for (entry, token) in [("act-1", 7), ("act-2", 8)] {
         let before = forge.executor().prepare(&scale(5)).await.unwrap();
-        forge.executor().execute(&claimed(entry, &scale(5), token), &before, NOW).await.unwrap();
+        forge
+            .executor()
+            .execute(&claimed(entry, &scale(5), token), &before, NOW)
+            .await
+            .unwrap();
         assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 5));
         let mut project = forge.project.lock().unwrap();
         let request = project.requests.last_mut().unwrap();
         (request["state"], request["merged_at"]) = ("closed".into(), "2023-11-14T22:13:20Z".into());
         drop(project);
-        forge.repository.commit("back by hand", &[(CART, &cart(2, 3))]);
+        forge
+            .repository
+            .commit("back by hand", &[(CART, &cart(2, 3))]);
     }
     assert_eq!(forge.opened(), 2);
 }
 
 #[tokio::test]
 async fn restart_uses_time_of_request() {
-    let (forge, restart) = (Forge::new(ForgeKind::GitHub).await, work(Remediation::RolloutRestart));
+    let (forge, restart) = (
+        Forge::new(ForgeKind::GitHub).await,
+        work(Remediation::RolloutRestart),
+    );
     forge.green();
     let before = forge.executor().prepare(&restart).await.unwrap();
     let later = NOW.plus_ms(3_600_000);
-    let receipt = forge.executor().execute(&claimed("act-1", &restart, 7), &before, later).await.unwrap();
-    assert!(forge.repository.show(CART).unwrap().contains("kubectl.kubernetes.io/restartedAt: \"2023-11-14T22:13:20Z\""));
-    let proof = forge.executor().prove(&"act-1".into(), FencingToken(7), &restart, &before, later).await.unwrap();
+    let receipt = forge
+        .executor()
+        .execute(&claimed("act-1", &restart, 7), &before, later)
+        .await
+        .unwrap();
+    assert!(
+        forge
+            .repository
+            .show(CART)
+            .unwrap()
+            .contains("kubectl.kubernetes.io/restartedAt: \"2023-11-14T22:13:20Z\"")
+    );
+    let proof = forge
+        .executor()
+        .prove(&"act-1".into(), FencingToken(7), &restart, &before, later)
+        .await
+        .unwrap();
     assert_eq!(proof, Proof::Effect(receipt));
 }
 
@@ -263,13 +425,19 @@ async fn abandon_closes_request() {
         forge.pending(&scale(5), "begun").await;
         let mut settings = forge.settings();
         settings.entries[0].route = Route::Git;
-        let (direct, routes) = (forge.repository.executor_with(&settings, "direct"), Routes::of(&settings, &"east".into()));
+        let (direct, routes) = (
+            forge.repository.executor_with(&settings, "direct"),
+            Routes::of(&settings, &"east".into()),
+        );
         let routed = Routed::new(direct, forge.executor(), routes);
         for _ in 0..2 {
             routed.abandon(&scale(5)).await.unwrap();
         }
         assert_eq!(forge.project.lock().unwrap().requests[0]["state"], "closed");
-        assert_eq!(forge.repository.git_bare(&["branch", "--list", "picket/*"]), "");
+        assert_eq!(
+            forge.repository.git_bare(&["branch", "--list", "picket/*"]),
+            ""
+        );
     }
 }
 
@@ -281,14 +449,23 @@ async fn maps_forge_errors() {
         forge.executor().prepare(&scale(5)).await.unwrap_err()
     };
     for status in [401, 403, 422, 302] {
-        assert!(matches!(answer(status).await, PortError::Refused { .. }), "{status}");
+        assert!(
+            matches!(answer(status).await, PortError::Refused { .. }),
+            "{status}"
+        );
     }
     for status in [429, 500, 503] {
-        assert!(matches!(answer(status).await, PortError::Unavailable { .. }), "{status}");
+        assert!(
+            matches!(answer(status).await, PortError::Unavailable { .. }),
+            "{status}"
+        );
     }
     let token = forge.repository.path().join("token");
     std::fs::write(&token, "").unwrap();
     let error = answer(200).await;
-    assert!(matches!(&error, PortError::Refused { why, .. } if why.contains("contains no token")), "{error:?}");
+    assert!(
+        matches!(&error, PortError::Refused { why, .. } if why.contains("contains no token")),
+        "{error:?}"
+    );
     assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 3));
 }

@@ -75,9 +75,16 @@ impl Repository {
     /// that is built only once.
     pub fn new() -> Self {
         static FIRST: LazyLock<Repository> = LazyLock::new(Repository::seeded);
-        let made = Self { folder: tempfile::tempdir().unwrap() };
+        let made = Self {
+            folder: tempfile::tempdir().unwrap(),
+        };
         for part in ["deploy.git", "work"] {
-            let copied = Command::new("cp").arg("-r").arg(FIRST.path().join(part)).arg(made.path()).status().unwrap();
+            let copied = Command::new("cp")
+                .arg("-r")
+                .arg(FIRST.path().join(part))
+                .arg(made.path())
+                .status()
+                .unwrap();
             assert!(copied.success());
         }
         made.git(&made.work(), &["remote", "set-url", "origin", &made.url()]);
@@ -85,9 +92,23 @@ impl Repository {
     }
 
     fn seeded() -> Self {
-        let made = Self { folder: tempfile::tempdir().unwrap() };
-        made.git(made.folder.path(), &["init", "--quiet", "--bare", "--initial-branch=main", "deploy.git"]);
-        made.git(made.folder.path(), &["clone", "--quiet", "deploy.git", "work"]);
+        let made = Self {
+            folder: tempfile::tempdir().unwrap(),
+        };
+        made.git(
+            made.folder.path(),
+            &[
+                "init",
+                "--quiet",
+                "--bare",
+                "--initial-branch=main",
+                "deploy.git",
+            ],
+        );
+        made.git(
+            made.folder.path(),
+            &["clone", "--quiet", "deploy.git", "work"],
+        );
         made.git(&made.work(), &["checkout", "--quiet", "-b", "main"]);
         let kustomization = "# what is delivered\nresources:\n- cart.yaml\n- volume.yaml\n";
         made.commit(
@@ -122,15 +143,26 @@ impl Repository {
     /// Runs git as another person and returns its output.
     pub fn git(&self, folder: &Path, args: &[&str]) -> String {
         let output = self.try_git(folder, args);
-        assert!(output.status.success(), "git {args:?}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap().trim_end().to_owned()
+        assert!(
+            output.status.success(),
+            "git {args:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        String::from_utf8(output.stdout)
+            .unwrap()
+            .trim_end()
+            .to_owned()
     }
 
     pub fn try_git(&self, folder: &Path, args: &[&str]) -> std::process::Output {
         let mut git = Command::new("git");
-        git.current_dir(folder).args(args).env("GIT_CONFIG_GLOBAL", "/dev/null").env("GIT_CONFIG_NOSYSTEM", "1");
+        git.current_dir(folder)
+            .args(args)
+            .env("GIT_CONFIG_GLOBAL", "/dev/null")
+            .env("GIT_CONFIG_NOSYSTEM", "1");
         for role in ["AUTHOR", "COMMITTER"] {
-            git.env(format!("GIT_{role}_NAME"), "Ann").env(format!("GIT_{role}_EMAIL"), "ann@example.com");
+            git.env(format!("GIT_{role}_NAME"), "Ann")
+                .env(format!("GIT_{role}_EMAIL"), "ann@example.com");
         }
         git.output().unwrap()
     }
@@ -150,7 +182,10 @@ impl Repository {
             std::fs::write(work.join(path), text).unwrap();
         }
         self.git(&work, &["add", "-A"]);
-        self.git(&work, &["commit", "--quiet", "--allow-empty", "-m", message]);
+        self.git(
+            &work,
+            &["commit", "--quiet", "--allow-empty", "-m", message],
+        );
         self.git(&work, &["push", "--quiet", "origin", "main"]);
     }
 
@@ -158,7 +193,10 @@ impl Repository {
     pub fn rewrite(&self) {
         let work = self.work();
         self.git(&work, &["pull", "--quiet", "--ff-only", "origin", "main"]);
-        self.git(&work, &["commit", "--quiet", "--amend", "-m", "told otherwise"]);
+        self.git(
+            &work,
+            &["commit", "--quiet", "--amend", "-m", "told otherwise"],
+        );
         self.git(&work, &["push", "--quiet", "--force", "origin", "main"]);
     }
 
@@ -169,7 +207,10 @@ impl Repository {
     /// Returns a file on the branch.
     pub fn show(&self, path: &str) -> Option<String> {
         let output = self.try_git(&self.bare(), &["show", &format!("main:{path}")]);
-        output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+        output
+            .status
+            .success()
+            .then(|| String::from_utf8(output.stdout).unwrap())
     }
 
     pub fn message(&self, commit: &str) -> String {
@@ -177,7 +218,15 @@ impl Repository {
     }
 
     pub fn commits(&self, path: &[&str]) -> u64 {
-        self.git_bare(&[&["rev-list", "--count", "--first-parent", "main", "--"], path].concat()).parse().unwrap()
+        self.git_bare(
+            &[
+                &["rev-list", "--count", "--first-parent", "main", "--"],
+                path,
+            ]
+            .concat(),
+        )
+        .parse()
+        .unwrap()
     }
 
     pub fn settings(&self) -> GitOpsSettings {
@@ -188,7 +237,10 @@ impl Repository {
             path: "clusters/east/shop".into(),
             ..GitOpsEntry::default()
         };
-        GitOpsSettings { entries: vec![entry], ..GitOpsSettings::default() }
+        GitOpsSettings {
+            entries: vec![entry],
+            ..GitOpsSettings::default()
+        }
     }
 
     pub fn executor(&self) -> GitOpsExecutor {
@@ -196,7 +248,13 @@ impl Repository {
     }
 
     pub fn executor_with(&self, settings: &GitOpsSettings, state: &str) -> GitOpsExecutor {
-        GitOpsExecutor::open(settings, &"east".into(), &self.path().join(state), Arc::new(|| NOW)).unwrap()
+        GitOpsExecutor::open(
+            settings,
+            &"east".into(),
+            &self.path().join(state),
+            Arc::new(|| NOW),
+        )
+        .unwrap()
     }
 }
 
@@ -205,7 +263,12 @@ pub fn work(remediation: Remediation) -> Work {
 }
 
 pub fn work_on(name: &str, remediation: Remediation) -> Work {
-    Work::Do { action: Action { service: ServiceId::new("east", "shop", name), remediation } }
+    Work::Do {
+        action: Action {
+            service: ServiceId::new("east", "shop", name),
+            remediation,
+        },
+    }
 }
 
 pub fn scale(replicas: u32) -> Work {

@@ -23,11 +23,19 @@ struct Cluster {
 
 impl Cluster {
     fn new(prepares: PortResult<Value>) -> Self {
-        Self { prepares, fences: Ok(()), calls: Mutex::default() }
+        Self {
+            prepares,
+            fences: Ok(()),
+            calls: Mutex::default(),
+        }
     }
 
     fn at() -> ObjectRef {
-        ObjectRef { kind: "Deployment".into(), namespace: "shop".into(), name: "cart".into() }
+        ObjectRef {
+            kind: "Deployment".into(),
+            namespace: "shop".into(),
+            name: "cart".into(),
+        }
     }
 
     fn note(&self, what: &'static str) {
@@ -39,15 +47,35 @@ impl RemediationExecutor for Cluster {
     async fn prepare(&self, _: &Work) -> PortResult<TargetSnapshot> {
         self.note("prepare");
         let target = self.prepares.clone()?;
-        Ok(TargetSnapshot { object: Self::at(), resource_version: "12".into(), token: None, content: json!({ "target": target }) })
+        Ok(TargetSnapshot {
+            object: Self::at(),
+            resource_version: "12".into(),
+            token: None,
+            content: json!({ "target": target }),
+        })
     }
 
-    async fn execute(&self, _: &ClaimedAction, before: &TargetSnapshot, _: Timestamp) -> PortResult<Receipt> {
+    async fn execute(
+        &self,
+        _: &ClaimedAction,
+        before: &TargetSnapshot,
+        _: Timestamp,
+    ) -> PortResult<Receipt> {
         self.note("execute");
-        Ok(Receipt { object: before.object.clone(), ..Receipt::default() })
+        Ok(Receipt {
+            object: before.object.clone(),
+            ..Receipt::default()
+        })
     }
 
-    async fn prove(&self, _: &EntryId, _: FencingToken, _: &Work, _: &TargetSnapshot, _: Timestamp) -> PortResult<Proof> {
+    async fn prove(
+        &self,
+        _: &EntryId,
+        _: FencingToken,
+        _: &Work,
+        _: &TargetSnapshot,
+        _: Timestamp,
+    ) -> PortResult<Proof> {
         self.note("prove");
         Ok(Proof::Absence)
     }
@@ -63,15 +91,26 @@ impl RemediationExecutor for Cluster {
     }
 }
 
-fn routed(repository: &Repository, route: Route, cluster: Cluster) -> Routed<Cluster, GitOpsExecutor> {
+fn routed(
+    repository: &Repository,
+    route: Route,
+    cluster: Cluster,
+) -> Routed<Cluster, GitOpsExecutor> {
     let mut settings = repository.settings();
     settings.entries[0].route = route;
     let routes = Routes::of(&settings, &"east".into());
-    Routed::new(cluster, repository.executor_with(&settings, "state"), routes)
+    Routed::new(
+        cluster,
+        repository.executor_with(&settings, "state"),
+        routes,
+    )
 }
 
 fn forbidden() -> PortError {
-    PortError::missing_permission("Deployment shop/cart", "the actuator's credentials do not allow `patch`")
+    PortError::missing_permission(
+        "Deployment shop/cart",
+        "the actuator's credentials do not allow `patch`",
+    )
 }
 
 fn calls(routed: &Routed<Cluster, GitOpsExecutor>) -> Vec<&'static str> {
@@ -84,34 +123,72 @@ async fn git_route_bypasses_cluster() {
     let routed = routed(&repository, Route::Git, Cluster::new(Ok(json!({}))));
     let before = routed.prepare(&scale(5)).await.unwrap();
     assert_eq!(before.object.kind, "git/Deployment");
-    let receipt = routed.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
-    assert_eq!(routed.prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap(), Proof::Effect(receipt.clone()));
-    let undo = Work::Undo { action: scale(5).action().clone(), receipt };
+    let receipt = routed
+        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .await
+        .unwrap();
+    assert_eq!(
+        routed
+            .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+            .await
+            .unwrap(),
+        Proof::Effect(receipt.clone())
+    );
+    let undo = Work::Undo {
+        action: scale(5).action().clone(),
+        receipt,
+    };
     let before = routed.prepare(&undo).await.unwrap();
-    routed.execute(&claimed("act-2", &undo, 8), &before, NOW).await.unwrap();
+    routed
+        .execute(&claimed("act-2", &undo, 8), &before, NOW)
+        .await
+        .unwrap();
     assert_eq!(repository.show(CART).unwrap(), cart(2, 3));
     assert_eq!(calls(&routed), [""; 0]);
     routed.fence_all(FencingToken(20)).await.unwrap();
     assert_eq!(calls(&routed), ["fence_all"]);
-    assert!(repository.message("main").contains("ns:east/shop 20"), "git is fenced too");
+    assert!(
+        repository.message("main").contains("ns:east/shop 20"),
+        "git is fenced too"
+    );
 }
 
 #[tokio::test]
 async fn falls_back_to_git_if_forbidden_or_managed() {
     let free = json!({"metadata": {"labels": {"app.kubernetes.io/instance": "shop"}}});
     let managed = json!({"metadata": {"annotations": {"argocd.argoproj.io/tracking-id": "shop:apps/Deployment:shop/cart"}}});
-    for (answer, in_git) in [(Ok(free), false), (Ok(managed), true), (Err(forbidden()), true)] {
+    for (answer, in_git) in [
+        (Ok(free), false),
+        (Ok(managed), true),
+        (Err(forbidden()), true),
+    ] {
         let repository = Repository::new();
         let routed = routed(&repository, Route::Fallback, Cluster::new(answer));
         let before = routed.prepare(&scale(5)).await.unwrap();
-        let receipt = routed.execute(&claimed("act-1", &scale(5), 7), &before, NOW).await.unwrap();
-        routed.prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW).await.unwrap();
-        let undo = Work::Undo { action: scale(5).action().clone(), receipt };
+        let receipt = routed
+            .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+            .await
+            .unwrap();
+        routed
+            .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+            .await
+            .unwrap();
+        let undo = Work::Undo {
+            action: scale(5).action().clone(),
+            receipt,
+        };
         routed.prepare(&undo).await.unwrap();
         routed.fence(&undo, FencingToken(30)).await.unwrap();
-        let expected: &[&str] = if in_git { &["prepare"] } else { &["prepare", "execute", "prove", "prepare", "fence"] };
+        let expected: &[&str] = if in_git {
+            &["prepare"]
+        } else {
+            &["prepare", "execute", "prove", "prepare", "fence"]
+        };
         assert_eq!(calls(&routed), expected);
-        assert_eq!(repository.show(CART).unwrap(), cart(2, if in_git { 5 } else { 3 }));
+        assert_eq!(
+            repository.show(CART).unwrap(),
+            cart(2, if in_git { 5 } else { 3 })
+        );
     }
 }
 
@@ -119,12 +196,24 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
 async fn other_errors_do_not_fall_back() {
     let repository = Repository::new();
     let refusal = PortError::refused("x", "it has 7 replicas, not 3 as when this was proposed");
-    for error in [refusal, PortError::Unavailable { what: "x".into(), why: "away".into() }] {
-        let routed = routed(&repository, Route::Fallback, Cluster::new(Err(error.clone())));
+    for error in [
+        refusal,
+        PortError::Unavailable {
+            what: "x".into(),
+            why: "away".into(),
+        },
+    ] {
+        let routed = routed(
+            &repository,
+            Route::Fallback,
+            Cluster::new(Err(error.clone())),
+        );
         assert_eq!(routed.prepare(&scale(5)).await, Err(error));
     }
     let routed = routed(&repository, Route::Fallback, Cluster::new(Err(forbidden())));
-    let answer = routed.prepare(&work_on("pay", Remediation::RolloutRestart)).await;
+    let answer = routed
+        .prepare(&work_on("pay", Remediation::RolloutRestart))
+        .await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("no manifest") && why.contains("direct write is not possible")),
         "{answer:?}"
@@ -137,14 +226,32 @@ async fn fences_every_possible_route() {
     let mut cluster = Cluster::new(Err(forbidden()));
     cluster.fences = Err(forbidden());
     let routed_there = routed(&repository, Route::Fallback, cluster);
-    routed_there.fence(&scale(5), FencingToken(9)).await.unwrap();
+    routed_there
+        .fence(&scale(5), FencingToken(9))
+        .await
+        .unwrap();
     assert_eq!(calls(&routed_there), ["fence"]);
     assert!(repository.message("main").contains("ns:east/shop 9"));
     drop(routed_there);
     let mut cluster = Cluster::new(Ok(json!({})));
-    cluster.fences = Err(PortError::Unavailable { what: "the API".into(), why: "away".into() });
+    cluster.fences = Err(PortError::Unavailable {
+        what: "the API".into(),
+        why: "away".into(),
+    });
     let away = routed(&repository, Route::Fallback, cluster);
-    assert!(away.fence(&scale(5), FencingToken(9)).await.is_err(), "the action may have used the direct route");
-    let elsewhere = Work::Do { action: Action { service: ServiceId::new("east", "pay", "pay"), remediation: Remediation::RolloutRestart } };
-    assert_eq!(away.prepare(&elsewhere).await.unwrap().object, Cluster::at(), "a namespace that is not named goes directly");
+    assert!(
+        away.fence(&scale(5), FencingToken(9)).await.is_err(),
+        "the action may have used the direct route"
+    );
+    let elsewhere = Work::Do {
+        action: Action {
+            service: ServiceId::new("east", "pay", "pay"),
+            remediation: Remediation::RolloutRestart,
+        },
+    };
+    assert_eq!(
+        away.prepare(&elsewhere).await.unwrap().object,
+        Cluster::at(),
+        "a namespace that is not named goes directly"
+    );
 }

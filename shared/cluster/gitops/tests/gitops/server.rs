@@ -20,7 +20,9 @@ pub struct RecordedRequest {
 
 impl RecordedRequest {
     pub fn header(&self, name: &str) -> &str {
-        self.headers.get(name).map_or("", |value| value.to_str().unwrap())
+        self.headers
+            .get(name)
+            .map_or("", |value| value.to_str().unwrap())
     }
 
     pub fn is(&self, method: &str, path: &str) -> bool {
@@ -36,7 +38,9 @@ pub struct Server {
 
 impl Server {
     /// Starts a server that answers with a status and JSON.
-    pub async fn start(answer: impl Fn(&RecordedRequest) -> (u16, Value) + Send + Sync + 'static) -> Self {
+    pub async fn start(
+        answer: impl Fn(&RecordedRequest) -> (u16, Value) + Send + Sync + 'static,
+    ) -> Self {
         drop(rustls::crypto::ring::default_provider().install_default());
         let (asked, answer) = (Arc::new(Mutex::new(Vec::new())), Arc::new(answer));
         let log = asked.clone();
@@ -59,12 +63,22 @@ impl Server {
         };
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let task = tokio::spawn(async move { axum::serve(listener, Router::new().fallback(handler)).await.unwrap() });
+        let task = tokio::spawn(async move {
+            axum::serve(listener, Router::new().fallback(handler))
+                .await
+                .unwrap()
+        });
         Self { url, asked, task }
     }
 
     pub fn requests(&self, method: &str, path: &str) -> Vec<RecordedRequest> {
-        self.asked.lock().unwrap().iter().filter(|asked| asked.is(method, path)).cloned().collect()
+        self.asked
+            .lock()
+            .unwrap()
+            .iter()
+            .filter(|asked| asked.is(method, path))
+            .cloned()
+            .collect()
     }
 
     pub fn all(&self) -> Vec<RecordedRequest> {

@@ -47,7 +47,10 @@ pub(super) struct Mirror {
 
 impl Mirror {
     pub fn of(namespace_count: usize) -> Self {
-        Self { namespace_count, ..Self::default() }
+        Self {
+            namespace_count,
+            ..Self::default()
+        }
     }
 
     pub fn take(&mut self, update: Update) {
@@ -60,16 +63,34 @@ impl Mirror {
                 return;
             }
             Update::Removed { kind, ref key } => self.remove(kind, key),
-            Update::EndOfList { kind, ref namespace, ref listed } => {
-                self.retain(kind, |known| namespace.as_ref().is_some_and(|namespace| known.0 != *namespace) || listed.contains(known));
+            Update::EndOfList {
+                kind,
+                ref namespace,
+                ref listed,
+            } => {
+                self.retain(kind, |known| {
+                    namespace
+                        .as_ref()
+                        .is_some_and(|namespace| known.0 != *namespace)
+                        || listed.contains(known)
+                });
             }
-            Update::Access { kind, ref namespace, ref access } if fact_kinds().any(|of_facts| of_facts == kind) => {
+            Update::Access {
+                kind,
+                ref namespace,
+                ref access,
+            } if fact_kinds().any(|of_facts| of_facts == kind) => {
                 if !matches!(access, Access::Watched | Access::Lost { .. }) {
                     self.as_of.remove(&(kind, namespace.clone()));
                 }
-                self.access.insert((kind, namespace.clone()), access.clone());
+                self.access
+                    .insert((kind, namespace.clone()), access.clone());
             }
-            Update::Current { kind, ref namespace, as_of } if fact_kinds().any(|of_facts| of_facts == kind) => {
+            Update::Current {
+                kind,
+                ref namespace,
+                as_of,
+            } if fact_kinds().any(|of_facts| of_facts == kind) => {
                 self.as_of.insert((kind, namespace.clone()), as_of);
             }
             Update::Access { .. } | Update::Current { .. } => {}
@@ -81,7 +102,12 @@ impl Mirror {
         let named = |pointer: &str| text(&object, pointer).unwrap_or_default().to_owned();
         let (namespace, name) = (named("/metadata/namespace"), named("/metadata/name"));
         if Namespace::KINDS.contains(&kind) {
-            if self.namespaces.entry(namespace.clone()).or_default().put(kind, object) {
+            if self
+                .namespaces
+                .entry(namespace.clone())
+                .or_default()
+                .put(kind, object)
+            {
                 self.services.remove(&namespace);
             }
             return;
@@ -91,19 +117,34 @@ impl Mirror {
         }
         if let Value::Object(fields) = &mut object {
             fields.remove("status");
-            fields.insert("metadata".to_owned(), serde_json::json!({"namespace": namespace, "name": name}));
+            fields.insert(
+                "metadata".to_owned(),
+                serde_json::json!({"namespace": namespace, "name": name}),
+            );
         }
-        let before = self.guard_objects.entry(kind).or_default().insert((namespace, name), object.clone());
+        let before = self
+            .guard_objects
+            .entry(kind)
+            .or_default()
+            .insert((namespace, name), object.clone());
         if before != Some(object) {
             self.guards = None;
         }
     }
 
     fn remove(&mut self, kind: Kind, key: &Key) {
-        if self.guard_objects.get_mut(&kind).is_some_and(|objects| objects.remove(key).is_some()) {
+        if self
+            .guard_objects
+            .get_mut(&kind)
+            .is_some_and(|objects| objects.remove(key).is_some())
+        {
             self.guards = None;
         }
-        if self.namespaces.get_mut(&key.0).is_some_and(|objects| objects.retain(kind, |name| name != key.1)) {
+        if self
+            .namespaces
+            .get_mut(&key.0)
+            .is_some_and(|objects| objects.retain(kind, |name| name != key.1))
+        {
             self.services.remove(&key.0);
         }
     }
@@ -117,7 +158,9 @@ impl Mirror {
             }
         }
         for (namespace, objects) in &mut self.namespaces {
-            if objects.retain(kind, |name| is_wanted(&(namespace.clone(), name.to_owned()))) {
+            if objects.retain(kind, |name| {
+                is_wanted(&(namespace.clone(), name.to_owned()))
+            }) {
                 self.services.remove(namespace);
             }
         }
@@ -137,7 +180,15 @@ impl Mirror {
             Access::Lost { why } => Some(why.clone()),
             _ => None,
         });
-        let expected: usize = fact_kinds().map(|kind| if kind.is_namespaced() { self.namespace_count.max(1) } else { 1 }).sum();
+        let expected: usize = fact_kinds()
+            .map(|kind| {
+                if kind.is_namespaced() {
+                    self.namespace_count.max(1)
+                } else {
+                    1
+                }
+            })
+            .sum();
         match lost {
             Some(why) => State::Lost(why),
             None if self.access.len() < expected => State::Syncing,
@@ -147,26 +198,39 @@ impl Mirror {
 
     /// Returns how long the cluster may have changed without an update.
     pub fn staleness(&self) -> Duration {
-        self.as_of.values().min().map_or(Duration::ZERO, Instant::elapsed)
+        self.as_of
+            .values()
+            .min()
+            .map_or(Duration::ZERO, Instant::elapsed)
     }
 
-    /// Returns the current problems. Returns `None` until the cluster was read completely, and while it does not answer.
+    /// Returns the current problems. Returns `None` until the cluster was read completely, and
+    /// while it does not answer.
     pub fn problems(&self, now: Timestamp) -> Option<Vec<Problem>> {
-        let is_known = self.view.is_complete(&Inventory::KINDS, self.namespace_count) && self.view.lost().is_none();
+        let is_known = self
+            .view
+            .is_complete(&Inventory::KINDS, self.namespace_count)
+            && self.view.lost().is_none();
         is_known.then(|| self.view.inventory.problems(now))
     }
 
     /// Returns the names of the workloads, or `None` until the cluster was read completely.
     pub fn names(&self, cluster: &ClusterName) -> Option<Vec<WorkloadNames>> {
-        self.view.is_complete(&Inventory::KINDS, self.namespace_count).then(|| self.view.inventory.names(cluster))
+        self.view
+            .is_complete(&Inventory::KINDS, self.namespace_count)
+            .then(|| self.view.inventory.names(cluster))
     }
 
     pub fn pod(&self, cluster: &ClusterName, namespace: &str, name: &str) -> Option<PodInfo> {
         let (workload, memory_limits) = self.view.inventory.pod(namespace, name)?;
-        Some(PodInfo { workload: workload.in_cluster(cluster), memory_limits })
+        Some(PodInfo {
+            workload: workload.in_cluster(cluster),
+            memory_limits,
+        })
     }
 
-    /// Returns all services. For the namespaces in `direct`, uses those newer objects instead of the watched ones.
+    /// Returns all services. For the namespaces in `direct`, uses those newer objects instead of
+    /// the watched ones.
     pub fn services(
         &mut self,
         reader: &KubernetesReader,
@@ -177,19 +241,40 @@ impl Mirror {
             Some(guards) => guards.clone(),
             None => {
                 self.services.clear();
-                let is_watched =
-                    |kind: Kind| self.access.iter().filter(|((of, _), _)| *of == kind).all(|(_, access)| *access == Access::Watched);
+                let is_watched = |kind: Kind| {
+                    self.access
+                        .iter()
+                        .filter(|((of, _), _)| *of == kind)
+                        .all(|(_, access)| *access == Access::Watched)
+                };
                 let lists = guard::LISTED.map(|kind| {
-                    let objects = self.guard_objects.get(&kind).into_iter().flat_map(BTreeMap::values).collect();
+                    let objects = self
+                        .guard_objects
+                        .get(&kind)
+                        .into_iter()
+                        .flat_map(BTreeMap::values)
+                        .collect();
                     (kind, is_watched(kind).then_some(objects))
                 });
-                self.guards.insert(Arc::new(Guards::from_lists(&lists.into()))).clone()
+                self.guards
+                    .insert(Arc::new(Guards::from_lists(&lists.into())))
+                    .clone()
             }
         };
-        let mut found: Vec<Service> = direct.values().flat_map(|namespace| reader.services(namespace, &guards, reserved)).collect();
-        for (name, namespace) in self.namespaces.iter().filter(|(name, _)| !direct.contains_key(*name)) {
+        let mut found: Vec<Service> = direct
+            .values()
+            .flat_map(|namespace| reader.services(namespace, &guards, reserved))
+            .collect();
+        for (name, namespace) in self
+            .namespaces
+            .iter()
+            .filter(|(name, _)| !direct.contains_key(*name))
+        {
             // Only actions have reservations, and the namespaces of their targets are in `direct`.
-            let known = self.services.entry(name.clone()).or_insert_with(|| reader.services(namespace, &guards, &BTreeMap::new()));
+            let known = self
+                .services
+                .entry(name.clone())
+                .or_insert_with(|| reader.services(namespace, &guards, &BTreeMap::new()));
             found.extend(known.iter().cloned());
         }
         found

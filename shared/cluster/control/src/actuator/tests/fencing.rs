@@ -5,8 +5,13 @@ use super::*;
 impl World {
     fn stop(&self, epoch: u64, token: u64) {
         let mut ledger = self.ledger.lock().unwrap();
-        ledger.stop =
-            StopView { set: true, epoch, fence_token: FencingToken(token), fences_missing: vec!["east".into()], ..StopView::default() };
+        ledger.stop = StopView {
+            set: true,
+            epoch,
+            fence_token: FencingToken(token),
+            fences_missing: vec!["east".into()],
+            ..StopView::default()
+        };
     }
 
     /// Adds an entry that a process with another journal has claimed.
@@ -34,16 +39,27 @@ async fn stop_raises_and_reports_fences_once() {
     let world = World::new();
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), Vec::<String>::new(), "no fences before the first STOP");
+    assert_eq!(
+        world.calls(),
+        Vec::<String>::new(),
+        "no fences before the first STOP"
+    );
     world.stop(1, 9);
     for _ in 0..3 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.calls(), ["fence all 9, unlocked", "fences raised, unlocked"]);
+    assert_eq!(
+        world.calls(),
+        ["fence all 9, unlocked", "fences raised, unlocked"]
+    );
     assert_eq!(world.audited("fences_raised").await, 1);
     world.stop(2, 11);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), ["fence all 11, unlocked", "fences raised, unlocked"], "every STOP raises the fences again");
+    assert_eq!(
+        world.calls(),
+        ["fence all 11, unlocked", "fences raised, unlocked"],
+        "every STOP raises the fences again"
+    );
 }
 
 #[tokio::test]
@@ -53,13 +69,27 @@ async fn unconfirmed_fences_are_not_reported_and_do_not_block() {
     world.targets_unavailable.store(true, Ordering::SeqCst);
     world.stop(1, 9);
     world.permit("act-1", "shop");
-    assert!(matches!(world.step(&mut actuator).await, Err(PortError::Unavailable { .. })));
+    assert!(matches!(
+        world.step(&mut actuator).await,
+        Err(PortError::Unavailable { .. })
+    ));
     assert_eq!(world.calls()[0], "fence all 9, unlocked");
-    assert_eq!(world.ledger.lock().unwrap().stop.fences_missing.len(), 1, "still stopping");
-    assert_eq!(world.state("act-1"), EntryState::Observing, "only the coordinator decides what is permitted");
+    assert_eq!(
+        world.ledger.lock().unwrap().stop.fences_missing.len(),
+        1,
+        "still stopping"
+    );
+    assert_eq!(
+        world.state("act-1"),
+        EntryState::Observing,
+        "only the coordinator decides what is permitted"
+    );
     world.targets_unavailable.store(false, Ordering::SeqCst);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), ["fence all 9, locked", "fences raised, locked"]);
+    assert_eq!(
+        world.calls(),
+        ["fence all 9, locked", "fences raised, locked"]
+    );
 }
 
 #[tokio::test]
@@ -75,7 +105,15 @@ async fn restart_proves_claims_and_raises_missing_fences() {
     world.claims(Claims::Confirmed);
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), ["prove, locked", "report, locked", "fence all 9, locked", "fences raised, locked"]);
+    assert_eq!(
+        world.calls(),
+        [
+            "prove, locked",
+            "report, locked",
+            "fence all 9, locked",
+            "fences raised, locked"
+        ]
+    );
     assert!(world.fenced("act-1"));
 }
 
@@ -88,22 +126,39 @@ async fn stop_fences_and_reports_foreign_claim() {
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
         world.calls(),
-        ["fence all 9, unlocked", "fence 9, unlocked", "fences raised, unlocked", "fence 4, unlocked", "report, unlocked"]
+        [
+            "fence all 9, unlocked",
+            "fence 9, unlocked",
+            "fences raised, unlocked",
+            "fence 4, unlocked",
+            "report, unlocked"
+        ]
     );
-    assert_eq!((world.state("act-1"), world.fenced("act-1")), (EntryState::Indeterminate, true));
+    assert_eq!(
+        (world.state("act-1"), world.fenced("act-1")),
+        (EntryState::Indeterminate, true)
+    );
 }
 
 /// A manually resolved entry keeps its state, but its scope stays blocked until it is fenced.
 #[tokio::test]
 async fn fences_manually_resolved_entry() {
-    for state in [EntryState::Indeterminate, EntryState::Failed, EntryState::Settled] {
+    for state in [
+        EntryState::Indeterminate,
+        EntryState::Failed,
+        EntryState::Settled,
+    ] {
         let world = World::new();
         world.claimed_elsewhere("act-1", state);
         let mut actuator = world.actuator();
         for _ in 0..2 {
             world.step(&mut actuator).await.unwrap();
         }
-        assert_eq!(world.calls(), ["fence 4, unlocked", "report, unlocked"], "{state:?}: once");
+        assert_eq!(
+            world.calls(),
+            ["fence 4, unlocked", "report, unlocked"],
+            "{state:?}: once"
+        );
         assert_eq!((world.state("act-1"), world.fenced("act-1")), (state, true));
     }
 }
@@ -121,6 +176,10 @@ async fn stale_journal_does_not_prove_granted_claim() {
     world.claimed_elsewhere("act-1", EntryState::Claimed);
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), ["fence 4, locked", "report, locked"], "not proven on its own reading");
+    assert_eq!(
+        world.calls(),
+        ["fence 4, locked", "report, locked"],
+        "not proven on its own reading"
+    );
     assert_eq!(world.state("act-1"), EntryState::Indeterminate);
 }

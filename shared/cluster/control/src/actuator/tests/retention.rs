@@ -5,11 +5,19 @@ use picket_core::ports::{Journal as _, JournalEntry};
 
 impl World {
     async fn journaled(&self) -> Vec<JournalEntry> {
-        FileJournal::open(self.journal.path()).unwrap().open_entries().await.unwrap()
+        FileJournal::open(self.journal.path())
+            .unwrap()
+            .open_entries()
+            .await
+            .unwrap()
     }
 
     async fn names(&self) -> Vec<String> {
-        self.journaled().await.iter().map(|journal| journal.entry().to_string()).collect()
+        self.journaled()
+            .await
+            .iter()
+            .map(|journal| journal.entry().to_string())
+            .collect()
     }
 
     fn backed_up(&self, revision: u64) {
@@ -54,12 +62,20 @@ async fn retains_action_until_backup() {
     world.step(&mut actuator).await.unwrap();
     assert_eq!(world.state("act-1"), EntryState::Observing);
     let retained = world.journaled().await.remove(0);
-    assert!(matches!(retained.report, Some(Report::Applied { .. })) && retained.before.content.is_null(), "{retained:?}");
+    assert!(
+        matches!(retained.report, Some(Report::Applied { .. }))
+            && retained.before.content.is_null(),
+        "{retained:?}"
+    );
     let reported = world.revision();
     world.backed_up(reported - 1);
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
-        assert_eq!(world.names().await, ["act-1"], "the backup has the claim but not its result");
+        assert_eq!(
+            world.names().await,
+            ["act-1"],
+            "the backup has the claim but not its result"
+        );
     }
     world.backed_up(reported);
     world.step(&mut actuator).await.unwrap();
@@ -92,7 +108,11 @@ async fn the_journal_is_bounded_in_length_and_age() {
         world.step(&mut actuator).await.unwrap();
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.names().await, ["act-3", "act-4", "act-5"], "the oldest are dropped");
+    assert_eq!(
+        world.names().await,
+        ["act-3", "act-4", "act-5"],
+        "the oldest are dropped"
+    );
     world.pass_ms(DAY_MS.unsigned_abs());
     world.step(&mut actuator).await.unwrap();
     assert_eq!(world.names().await, Vec::<String>::new());
@@ -116,14 +136,39 @@ async fn restore_proves_fences_and_uploads_journal_once() {
     }
     let (epochs, uploaded) = {
         let ledger = world.ledger.lock().unwrap();
-        let uploaded: Vec<_> = ledger.uploaded.iter().map(|act| (act.claim.entry.to_string(), act.report.clone())).collect();
+        let uploaded: Vec<_> = ledger
+            .uploaded
+            .iter()
+            .map(|act| (act.claim.entry.to_string(), act.report.clone()))
+            .collect();
         (ledger.epochs, uploaded)
     };
     assert_eq!(epochs, before + 1, "a restore invalidates the old epoch");
-    let [(first, Some(Report::Applied { .. })), (second, Some(Report::NoEffect { .. }))] = &uploaded[..] else { panic!("{uploaded:?}") };
+    let [
+        (first, Some(Report::Applied { .. })),
+        (second, Some(Report::NoEffect { .. })),
+    ] = &uploaded[..]
+    else {
+        panic!("{uploaded:?}")
+    };
     assert_eq!([first, second], ["act-1", "act-2"]);
     let calls = world.calls();
-    let order: Vec<_> = calls.iter().filter_map(|what| what.split(',').next()).collect();
-    assert_eq!(order, ["prove", "report", "fence all 1099511627777", "fences raised"]);
-    assert_eq!(world.names().await.len(), 2, "until the new ledger is backed up");
+    let order: Vec<_> = calls
+        .iter()
+        .filter_map(|what| what.split(',').next())
+        .collect();
+    assert_eq!(
+        order,
+        [
+            "prove",
+            "report",
+            "fence all 1099511627777",
+            "fences raised"
+        ]
+    );
+    assert_eq!(
+        world.names().await.len(),
+        2,
+        "until the new ledger is backed up"
+    );
 }

@@ -31,13 +31,21 @@ async fn cleans_up_after_cancelled_action() {
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.calls(), Vec::<String>::new(), "a new proposal will reuse the preparation");
+    assert_eq!(
+        world.calls(),
+        Vec::<String>::new(),
+        "a new proposal will reuse the preparation"
+    );
     // The work is proposed again and cancelled before the actuator sees a permit.
     world.permit("act-2", "shop");
     world.ledger.lock().unwrap().changes.pop();
     world.set("act-2", EntryState::Cancelled);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), Vec::<String>::new(), "a STOP may have caused the cancellation, and its fences come first");
+    assert_eq!(
+        world.calls(),
+        Vec::<String>::new(),
+        "a STOP may have caused the cancellation, and its fences come first"
+    );
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
     }
@@ -78,6 +86,12 @@ async fn skips_cleanup_of_work_permitted_again() {
     world.step(&mut actuator).await.unwrap_err();
     world.step(&mut actuator).await.unwrap();
     world.step(&mut actuator).await.unwrap();
-    assert!(!world.calls().iter().any(|calls| calls.starts_with("abandon")), "the same work, under another entry");
+    assert!(
+        !world
+            .calls()
+            .iter()
+            .any(|calls| calls.starts_with("abandon")),
+        "the same work, under another entry"
+    );
     assert_eq!(world.state("act-2"), EntryState::Observing);
 }
