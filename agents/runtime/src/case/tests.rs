@@ -1,0 +1,280 @@
+use super::*;
+use picket_core::action::Remediation;
+use picket_core::anomaly::{DetectorKind, Direction};
+use picket_core::cause::Cause;
+use picket_core::ids::{AgentKind, ServiceId};
+use picket_core::limits::Violation;
+use picket_core::proposal::Work;
+use picket_core::severity::Severity;
+
+fn case() -> Case {
+    let incident = Incident {
+        id: "i".into(),
+        agent: AgentKind::Sre,
+        fingerprint: "f".into(),
+        service: ServiceId::new("east", "shop", "cart"),
+        services: Vec::new(),
+        severity: Severity::Three,
+        opened_at: Timestamp(0),
+        onset: Timestamp(0),
+        updated_at: Timestamp(0),
+        status: IncidentStatus::Open,
+        anomalies: Vec::new(),
+        subgraph: Vec::new(),
+    };
+    Case::new(incident, Timestamp(5_000), Timestamp(0))
+}
+
+fn anomaly(symptom: Symptom, last_seen_s: i64) -> Anomaly {
+    Anomaly {
+        service: ServiceId::new("east", "shop", "cart"),
+        pod: None,
+        symptom,
+        detector: DetectorKind::Forecast,
+        series: String::new(),
+        score: 5.0,
+        direction: Direction::Up,
+        value: 0.9,
+        expected: 0.7,
+        onset: Timestamp(0),
+        last_seen: Timestamp(last_seen_s * 1000),
+        peer: None,
+        object: None,
+    }
+}
+
+fn proposal(incident: &str) -> Proposal {
+    let action = Action {
+        service: ServiceId::new("east", "shop", "cart"),
+        remediation: Remediation::Scale {
+            replicas: 6,
+            from: 3,
+        },
+    };
+    Proposal {
+        id: "p".into(),
+        agent: AgentKind::Sre,
+        incident: incident.into(),
+        cause: Cause::LoadSurge,
+        severity: Severity::Three,
+        confidence: 0.95,
+        services_degraded: 1,
+        evidence_echo: Timestamp(0),
+        symptoms: vec![Symptom::LatencyHigh],
+        action,
+        replay: false,
+        monthly_saving_usd: None,
+        sentence: String::new(),
+    }
+}
+
+#[test]
+fn approved_action_is_needed_while_incident_is_open() {
+    let mut one = case();
+    one.incident.anomalies = vec![anomaly(Symptom::LatencyHigh, 60)];
+    let mut cases = BTreeMap::from([("i".into(), one)]);
+    assert_eq!(is_incident_open(&cases, &proposal("i")), Some(true));
+    assert_eq!(
+        is_incident_open(&cases, &proposal("before restart")),
+        Some(true),
+        "the same incident with a new id"
+    );
+    let other = Proposal {
+        symptoms: vec![Symptom::DiskFilling],
+        ..proposal("another")
+    };
+    assert_eq!(is_incident_open(&cases, &other), None);
+    cases
+        .values_mut()
+        .for_each(|case| case.incident.status = IncidentStatus::Resolved);
+    assert_eq!(is_incident_open(&cases, &proposal("i")), Some(false));
+    assert_eq!(
+        is_incident_open(&cases, &proposal("before restart")),
+        None,
+        "it may not have seen it yet"
+    );
+}
+
+fn withdrawn(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
+    let work = Work::Do {
+        action: proposal("i").action,
+    };
+    LedgerEntry {
+        id: "act-1".into(),
+        state: EntryState::Cancelled,
+        parent: None,
+        child: None,
+        digest: work.digest(),
+        work,
+        proposal: proposal("i"),
+        severity: Severity::Three,
+        cost_pods: 0,
+        violations: vec![Violation::new(
+            rule,
+            None,
+            "the HorizontalPodAutoscaler cart sets its replicas",
+        )],
+        approved_by: approved_by.map(Into::into),
+        first_approved_by: None,
+        tokens: BTreeMap::new(),
+        actuator_epoch: None,
+        claim: None,
+        fenced: false,
+        asked: None,
+        report: None,
+        outcome: None,
+        by_others: None,
+        paging: false,
+        history: Vec::new(),
+        deadline: None,
+    }
+}
+
+#[test]
+fn reports_impossible_action_and_delays_retry() {
+    let found = |at| Diagnosis {
+        at: Timestamp(at),
+        verdict: Verdict::Cause {
+            cause: Cause::LoadSurge,
+            service: ServiceId::new("east", "shop", "cart"),
+            action: Some(proposal("i").action),
+        },
+        ..abstained(Abstention::Stale)
+    };
+    let why = "not done: the HorizontalPodAutoscaler cart sets its replicas".to_owned();
+    let mut case = case();
+    case.apply_entry(
+        &withdrawn(LimitRule::NotPossible, None),
+        Timestamp(1_000),
+        4,
+    );
+    assert_eq!(
+        (case.decision.clone(), case.next_step(&found(2_000))),
+        (Some(why.clone()), NextStep::Abstain(why.clone()))
+    );
+    assert!(
+        matches!(
+            case.next_step(&found(1_000 + NOT_POSSIBLE_MS)),
+            NextStep::Propose(_)
+        ),
+        "a rollout may be over by then"
+    );
+    case.apply_entry(
+        &withdrawn(LimitRule::NotPossible, Some("human:kim")),
+        Timestamp(1_000),
+        4,
+    );
+    assert_eq!(
+        case.next_step(&found(1_000 + NOT_POSSIBLE_MS)),
+        NextStep::Exhausted(why),
+        "approval is not requested twice"
+    );
+}
+
+fn abstained(why: Abstention) -> Diagnosis {
+    Diagnosis {
+        incident: "i".into(),
+        at: Timestamp(0),
+        verdict: Verdict::Abstained { why },
+        confidence: 0.0,
+        sentence: String::new(),
+        evidence: Vec::new(),
+        ranking: Vec::new(),
+        documents: Vec::new(),
+        reasoner: String::new(),
+        latency_ms: 0.0,
+        cost_usd: 0.0,
+        opinions: Vec::new(),
+    }
+}
+
+#[test]
+fn resumes_work_on_reopened_incident() {
+    let mut case = case();
+    case.give_up();
+    assert!(!case.is_due(Timestamp(60_000)));
+    case.reopen(Timestamp(65_000), Timestamp(60_000));
+    assert!(!case.is_due(Timestamp(60_000)) && case.is_due(Timestamp(65_000)));
+    case.wait();
+    case.reopen(Timestamp(80_000), Timestamp(75_000));
+    assert!(case.is_in_flight(), "an act under way is waited for");
+}
+
+#[test]
+fn info_alerts_do_not_page() {
+    let alert = |level: Level| Anomaly {
+        detector: DetectorKind::Alert,
+        score: level.score(),
+        ..anomaly(Symptom::CpuHigh, 0)
+    };
+    let mut case = case();
+    case.give_up();
+    case.incident.anomalies = vec![alert(Level::Info)];
+    assert!(!case.needs_person(Timestamp(600_000), 30_000));
+    case.incident.anomalies.push(alert(Level::Warning));
+    assert!(
+        case.needs_person(Timestamp(600_000), 30_000),
+        "a warning also fires"
+    );
+}
+
+#[test]
+fn relapse_reopens_case() {
+    let anomaly = |last_seen_s| anomaly(Symptom::MemoryHigh, last_seen_s);
+    let mut case = case();
+    case.give_up();
+    case.recovered = Some((Timestamp(100_000), RemediationKind::RolloutRestart));
+    case.incident.anomalies = vec![anomaly(95)];
+    case.relapse(Timestamp(105_000), 5_000);
+    assert!(
+        !case.is_due(Timestamp(105_000)),
+        "the symptom predates the recovery"
+    );
+    case.incident.anomalies = vec![anomaly(120)];
+    case.relapse(Timestamp(120_000), 60_000);
+    assert!(
+        !case.is_due(Timestamp(120_000)),
+        "its callers have not reported twice yet"
+    );
+    case.relapse(Timestamp(120_000), 5_000);
+    assert!(case.is_due(Timestamp(120_000)));
+    assert!(
+        case.tried.contains(&RemediationKind::RolloutRestart),
+        "what seemed to help did not"
+    );
+}
+
+#[test]
+fn pages_immediately_during_cooldown() {
+    let mut case = case();
+    case.mark_cooldown();
+    assert!(case.needs_person(Timestamp(1_000), 30_000));
+    case.wait();
+    assert!(
+        !case.needs_person(Timestamp(40_000), 30_000),
+        "it was allowed after all"
+    );
+}
+
+#[test]
+fn abstains_while_it_is_too_early() {
+    let watched = abstained(Abstention::TooEarly {
+        why: "watched for 3 of 14 days".into(),
+    });
+    assert_eq!(
+        case().next_step(&watched),
+        NextStep::Abstain("watched for 3 of 14 days".into())
+    );
+}
+
+#[test]
+fn delays_page_for_self_healing_fault() {
+    let mut case = case();
+    case.diagnosis = Some(abstained(Abstention::UnknownCause));
+    assert!(case.needs_person(Timestamp(30_000), 30_000));
+    case.diagnosis = Some(abstained(Abstention::SelfHealing {
+        why: "it ebbs".into(),
+    }));
+    assert!(!case.needs_person(Timestamp(30_000), 30_000));
+    assert!(case.needs_person(Timestamp(60_000), 30_000));
+}

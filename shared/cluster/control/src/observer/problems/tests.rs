@@ -1,0 +1,310 @@
+use super::*;
+use picket_adapters::in_memory::InMemoryBus;
+use picket_core::cause::Cause;
+use picket_core::pages::has_open_page;
+
+const NOW: Timestamp = Timestamp(10_000_000);
+
+fn problem(workload: &str, was_there_before: bool) -> ClusterProblem {
+    ClusterProblem {
+        workload: ServiceId::new("east", "shop", workload),
+        reason: "CrashLoopBackOff".into(),
+        symptom: Some(Symptom::CrashLoop),
+        impact: Impact::Down,
+        summary: "app ends with exit code 1".into(),
+        evidence: vec!["last output: no such table: orders".into()],
+        next_step: "read its log".into(),
+        since: NOW,
+        was_there_before,
+    }
+}
+
+async fn open(bus: &InMemoryBus) -> Vec<(String, bool)> {
+    let records = bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await.unwrap();
+    let records = records
+        .iter()
+        .map(|value| serde_json::from_slice::<IncidentRecord>(&value.value).unwrap());
+    let open = records
+        .filter(|record| record.incident.status == IncidentStatus::Open && record.is_from_api());
+    let mut open: Vec<_> = open
+        .map(|record| {
+            (
+                record.incident.service.name,
+                record.needs_person_since.is_some(),
+            )
+        })
+        .collect();
+    open.sort();
+    open
+}
+
+async fn look(
+    incidents: &mut ProblemIncidents,
+    bus: &InMemoryBus,
+    problems: &[ClusterProblem],
+    is_seen: bool,
+    later_ms: i64,
+) {
+    let grave = ServiceFacts {
+        tier: 1,
+        total: 1,
+        desired: 1,
+        ..ServiceFacts::default()
+    };
+    let facts = ["old", "new", "late", "cart"]
+        .map(|name| (ServiceId::new("east", "shop", name), grave.clone()))
+        .into();
+    incidents
+        .update(
+            bus,
+            &"east".into(),
+            problems,
+            Some(&facts),
+            is_seen,
+            NOW.plus_ms(later_ms),
+        )
+        .await
+        .unwrap();
+}
+
+/// Returns for each page the workload, whether the page has ended, and whether an agent has
+/// sent it.
+async fn pages(bus: &InMemoryBus) -> Vec<(String, bool, bool)> {
+    let pages = ProblemPage::of_cluster(bus, &"east".into()).await.unwrap();
+    let mut pages: Vec<_> = pages
+        .into_iter()
+        .map(|page| {
+            (
+                page.workload.name,
+                page.over_at.is_some(),
+                page.sent_by_agent,
+            )
+        })
+        .collect();
+    pages.sort_by(|a, b| a.0.cmp(&b.0));
+    pages
+}
+
+/// Publishes an agent's incident about a problem.
+async fn put_agents(bus: &InMemoryBus, of: &ClusterProblem, names_cause: bool, asks: bool) {
+    let mut record = incident(of, false, None, None, NOW);
+    record.incident.id = "inc-1".into();
+    record.incident.severity = picket_core::severity::Severity::One;
+    record.needs_person_since = asks.then_some(NOW);
+    if names_cause {
+        let service = record.incident.service.clone();
+        record.diagnosis.as_mut().unwrap().verdict = Verdict::Cause {
+            cause: Cause::CrashLoop,
+            service,
+            action: None,
+        };
+    }
+    bus.put("incident.inc-1", json(&record)).await.unwrap();
+}
+
+#[tokio::test]
+async fn opens_and_resolves_incident_per_problem() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let both = [problem("old", true), problem("new", false)];
+    look(&mut incidents, &bus, &both, false, 0).await;
+    assert_eq!(
+        open(&bus).await,
+        [("new".to_owned(), true), ("old".to_owned(), false)]
+    );
+    let written = bus
+        .latest(IncidentRecord::TOPIC_PREFIX, 0)
+        .await
+        .unwrap()
+        .iter()
+        .map(|value| value.revision)
+        .max()
+        .unwrap();
+    look(&mut incidents, &bus, &both, false, 5_000).await;
+    assert!(
+        bus.latest(IncidentRecord::TOPIC_PREFIX, written)
+            .await
+            .unwrap()
+            .is_empty(),
+        "nothing has changed"
+    );
+    // A restarted observer finds all problems already present.
+    let mut next = ProblemIncidents::default();
+    look(&mut next, &bus, &[problem("new", true)], false, 9_000).await;
+    assert_eq!(open(&bus).await, [("new".to_owned(), true)]);
+    look(&mut next, &bus, &[], false, 12_000).await;
+    assert!(open(&bus).await.is_empty());
+}
+
+#[tokio::test]
+async fn an_agent_with_telemetry_goes_first() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let found = [problem("cart", false)];
+    look(&mut incidents, &bus, &found, true, 5_000).await;
+    assert!(
+        open(&bus).await.is_empty(),
+        "an agent may still find the cause"
+    );
+    look(&mut incidents, &bus, &found, true, DIAGNOSIS_GRACE_MS).await;
+    assert_eq!(open(&bus).await.len(), 1);
+    put_agents(&bus, &found[0], true, false).await;
+    look(
+        &mut incidents,
+        &bus,
+        &found,
+        true,
+        DIAGNOSIS_GRACE_MS + 5_000,
+    )
+    .await;
+    assert!(open(&bus).await.is_empty(), "the agent names the cause");
+    assert_eq!(
+        pages(&bus).await,
+        [("cart".to_owned(), false, false)],
+        "it is broken as before"
+    );
+    let services = [found[0].workload.clone()];
+    assert!(
+        has_open_page(&bus, &"east".into(), &services)
+            .await
+            .unwrap(),
+        "the agent need not page"
+    );
+    look(&mut incidents, &bus, &[], true, DIAGNOSIS_GRACE_MS + 10_000).await;
+    assert!(
+        !has_open_page(&bus, &"east".into(), &services)
+            .await
+            .unwrap()
+    );
+}
+
+#[tokio::test]
+async fn ignores_oom_kill_that_agent_resolved() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let killed = |impact, later_ms: i64| ClusterProblem {
+        symptom: Some(Symptom::OomKilled),
+        impact,
+        since: NOW.plus_ms(later_ms),
+        ..problem("cart", false)
+    };
+    let found = killed(Impact::AtRisk, 0);
+    put_agents(&bus, &found, true, false).await;
+    look(
+        &mut incidents,
+        &bus,
+        std::slice::from_ref(&found),
+        true,
+        DIAGNOSIS_GRACE_MS,
+    )
+    .await;
+    let mut record: IncidentRecord =
+        serde_json::from_slice(&bus.latest("incident.inc-1", 0).await.unwrap()[0].value).unwrap();
+    (record.incident.status, record.incident.updated_at) =
+        (IncidentStatus::Resolved, NOW.plus_ms(100_000));
+    bus.put("incident.inc-1", json(&record)).await.unwrap();
+    for mut observer in [incidents, ProblemIncidents::default()] {
+        look(
+            &mut observer,
+            &bus,
+            std::slice::from_ref(&found),
+            true,
+            200_000,
+        )
+        .await;
+        assert!(
+            open(&bus).await.is_empty(),
+            "the API still shows the last kill"
+        );
+        look(
+            &mut observer,
+            &bus,
+            &[killed(Impact::Degraded, 0)],
+            true,
+            205_000,
+        )
+        .await;
+        assert_eq!(open(&bus).await.len(), 1, "a pod is missing");
+        look(&mut observer, &bus, &[], true, 210_000).await;
+        look(
+            &mut observer,
+            &bus,
+            &[killed(Impact::AtRisk, 150_000)],
+            true,
+            300_000,
+        )
+        .await;
+        assert_eq!(open(&bus).await.len(), 1, "it was killed again");
+        look(&mut observer, &bus, &[], true, 310_000).await;
+    }
+}
+
+#[tokio::test]
+async fn pages_once_for_new_severe_problem() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let mut found = vec![
+        problem("old", true),
+        problem("new", false),
+        problem("of-little-weight", false),
+    ];
+    look(&mut incidents, &bus, &found, false, 0).await;
+    assert_eq!(pages(&bus).await, [("new".to_owned(), false, false)]);
+    let paged_revision = bus
+        .latest(ProblemPage::TOPIC_PREFIX, 0)
+        .await
+        .unwrap()
+        .remove(0)
+        .revision;
+    // A restarted observer finds all problems already present.
+    found
+        .iter_mut()
+        .for_each(|problem| problem.was_there_before = true);
+    let mut next = ProblemIncidents::default();
+    look(&mut next, &bus, &found, false, 5_000).await;
+    assert!(
+        bus.latest(ProblemPage::TOPIC_PREFIX, paged_revision)
+            .await
+            .unwrap()
+            .is_empty(),
+        "no second page"
+    );
+    found.retain(|problem| problem.workload.name != "new");
+    look(&mut next, &bus, &found, false, 10_000).await;
+    assert_eq!(pages(&bus).await, [("new".to_owned(), true, false)]);
+}
+
+#[tokio::test]
+async fn problem_during_observer_downtime_is_new() {
+    let bus = InMemoryBus::default();
+    look(&mut ProblemIncidents::default(), &bus, &[], false, 0).await;
+    let since = |workload: &str, later_ms: i64| ClusterProblem {
+        since: NOW.plus_ms(later_ms),
+        ..problem(workload, true)
+    };
+    let found = [since("late", 60_000), since("old", -60_000)];
+    look(
+        &mut ProblemIncidents::default(),
+        &bus,
+        &found,
+        false,
+        120_000,
+    )
+    .await;
+    assert_eq!(
+        open(&bus).await,
+        [("late".to_owned(), true), ("old".to_owned(), false)]
+    );
+    assert_eq!(pages(&bus).await, [("late".to_owned(), false, false)]);
+}
+
+#[tokio::test]
+async fn does_not_repeat_agent_page() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let found = [problem("cart", false)];
+    put_agents(&bus, &found[0], true, true).await;
+    look(&mut incidents, &bus, &found, true, 5_000).await;
+    assert_eq!(pages(&bus).await, [("cart".to_owned(), false, true)]);
+    assert!(
+        !has_open_page(&bus, &"east".into(), &[found[0].workload.clone()])
+            .await
+            .unwrap(),
+        "the agent's own page counts"
+    );
+}

@@ -1,0 +1,330 @@
+use super::*;
+use std::collections::BTreeMap;
+
+fn cluster(services: usize, pods: u32) -> ClusterFacts {
+    let one = ServiceFacts {
+        ready: pods,
+        total: pods,
+        desired: pods,
+        tier: 2,
+        ..ServiceFacts::default()
+    };
+    let services: BTreeMap<_, _> = (0..services)
+        .map(|i| (ServiceId::new("c", "n", &format!("s{i}")), one.clone()))
+        .collect();
+    ClusterFacts {
+        cluster: "c".into(),
+        services,
+        ..ClusterFacts::default()
+    }
+}
+
+fn restart(name: &str) -> Action {
+    Action {
+        service: ServiceId::new("c", "n", name),
+        remediation: Remediation::RolloutRestart,
+    }
+}
+
+#[test]
+fn limits_scale_up_factor() {
+    let facts = cluster(20, 3);
+    let scaled = |replicas| {
+        let action = Action {
+            service: ServiceId::new("c", "n", "s0"),
+            remediation: Remediation::Scale { replicas, from: 3 },
+        };
+        check_target(
+            &LimitRules::default(),
+            &facts,
+            &action,
+            RolloutCost::Strategy,
+        )
+        .into_iter()
+        .map(|v| v.rule)
+        .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        (scaled(12), scaled(13)),
+        (vec![], vec![LimitRule::ReplicaCeiling])
+    );
+    assert_eq!(scaled(u32::MAX), [LimitRule::ReplicaCeiling]);
+}
+
+#[test]
+fn budget_rounds_down_and_rejects_invalid_ratios() {
+    assert_eq!(budget_pods(0.10, 30), 3);
+    assert_eq!(budget_pods(0.10, 29), 2);
+    assert_eq!(budget_pods(0.10, 9), 0);
+    for nonsense in [f64::NAN, f64::INFINITY, -0.1, 1.5] {
+        assert_eq!(budget_pods(nonsense, 1000), 0);
+    }
+}
+
+#[test]
+fn budget_counts_what_others_disrupt() {
+    let rules = LimitRules::default();
+    let mut facts = cluster(20, 3); // 60 pods: budget 6, services 2
+    let action = restart("s0");
+    let cost = cost_pods(
+        RolloutCost::Strategy,
+        &action,
+        &facts.services[&action.service],
+    );
+    assert_eq!(cost, 1);
+    assert!(
+        check_budget(
+            &rules,
+            &facts,
+            &action,
+            cost,
+            &Reserved {
+                pods: 5,
+                ..Reserved::default()
+            }
+        )
+        .is_empty()
+    );
+    facts
+        .services
+        .values_mut()
+        .next()
+        .unwrap()
+        .disrupted_by_others = 1;
+    let broken = check_budget(
+        &rules,
+        &facts,
+        &action,
+        cost,
+        &Reserved {
+            pods: 5,
+            ..Reserved::default()
+        },
+    );
+    assert_eq!(broken[0].invariant, Some(Invariant::I4));
+}
+
+#[test]
+fn a_fleet_too_small_for_one_unit_escalates() {
+    let facts = cluster(3, 1);
+    let broken = check_budget(
+        &LimitRules::default(),
+        &facts,
+        &restart("s0"),
+        1,
+        &Reserved::default(),
+    );
+    assert!(broken[0].reason.contains("a person must do it"));
+}
+
+#[test]
+fn services_are_bounded_too() {
+    let facts = cluster(20, 10);
+    let busy = Reserved {
+        services: vec![
+            ServiceId::new("c", "n", "s1"),
+            ServiceId::new("c", "n", "s2"),
+        ],
+        ..Reserved::default()
+    };
+    assert_eq!(
+        check_budget(&LimitRules::default(), &facts, &restart("s0"), 1, &busy)[0].rule,
+        LimitRule::ServiceShare
+    );
+    assert!(
+        check_budget(
+            &LimitRules::default(),
+            &facts,
+            &restart("s1"),
+            1,
+            &Reserved {
+                services: vec![ServiceId::new("c", "n", "s1")],
+                ..Reserved::default()
+            }
+        )
+        .is_empty()
+    );
+}
+
+#[test]
+fn rejects_protected_unknown_and_far_reaching_targets() {
+    let rules = LimitRules::default();
+    let mut facts = cluster(20, 3);
+    let action = restart("s0");
+    assert!(check_target(&rules, &facts, &action, RolloutCost::Strategy).is_empty());
+    let one = facts.services.get_mut(&action.service).unwrap();
+    one.protected = true;
+    one.namespaces_touched = vec!["n".into(), "payments".into()];
+    let rules_broken: Vec<_> = check_target(&rules, &facts, &action, RolloutCost::Strategy)
+        .into_iter()
+        .map(|v| v.rule)
+        .collect();
+    assert_eq!(rules_broken, [LimitRule::Protected, LimitRule::BlastRadius]);
+    assert_eq!(
+        check_target(&rules, &facts, &restart("nobody"), RolloutCost::Strategy)[0].rule,
+        LimitRule::UnknownService
+    );
+}
+
+#[test]
+fn respects_pod_disruption_budget() {
+    let rules = LimitRules::default();
+    let mut facts = cluster(20, 8);
+    let action = restart("s0");
+    for (allowed, broken) in [
+        (None, false),
+        (Some(2), false),
+        (Some(1), true),
+        (Some(0), true),
+    ] {
+        facts
+            .services
+            .get_mut(&action.service)
+            .unwrap()
+            .disruptions_allowed = allowed;
+        let said: Vec<_> = check_target(&rules, &facts, &action, RolloutCost::Strategy)
+            .into_iter()
+            .map(|v| v.rule)
+            .collect();
+        assert_eq!(
+            said.contains(&LimitRule::DisruptionBudget),
+            broken,
+            "{allowed:?}"
+        );
+    }
+    let raise = Remediation::ExpandVolume {
+        claim: "data".into(),
+        size_bytes: 1,
+    };
+    for remediation in [raise, Remediation::Quarantine] {
+        let free = Action {
+            remediation,
+            ..action.clone()
+        };
+        assert!(
+            check_target(&rules, &facts, &free, RolloutCost::Strategy).is_empty(),
+            "{free:?} asks no budget"
+        );
+    }
+}
+
+#[test]
+fn a_rollout_costs_what_its_strategy_takes_down() {
+    let restart = restart("s0");
+    let scale = |replicas| Action {
+        remediation: Remediation::Scale { replicas, from: 8 },
+        ..restart.clone()
+    };
+    for (ready, kept_ready, by_strategy) in [
+        (8, Some(6), 2),
+        (8, Some(8), 1),
+        (8, Some(0), 8),
+        (3, Some(0), 3),
+        (0, Some(0), 1),
+        (8, None, 2),
+    ] {
+        let known = ServiceFacts {
+            ready,
+            total: 8,
+            desired: 8,
+            kept_ready,
+            ..ServiceFacts::default()
+        };
+        let cost = |counted, action: &Action| cost_pods(counted, action, &known);
+        assert_eq!(
+            cost(RolloutCost::Strategy, &restart),
+            by_strategy,
+            "{ready} ready, {kept_ready:?} kept"
+        );
+        assert_eq!(cost(RolloutCost::Quarter, &restart), 2);
+        assert_eq!(
+            (
+                cost(RolloutCost::Strategy, &scale(5)),
+                cost(RolloutCost::Quarter, &scale(5))
+            ),
+            (3, 3)
+        );
+    }
+}
+
+#[test]
+fn an_action_that_keeps_enough_pods_ready_touches_no_caller() {
+    let act = |remediation| Action {
+        remediation,
+        ..restart("s0")
+    };
+    let scale = |replicas| act(Remediation::Scale { replicas, from: 8 });
+    let reaches = |ready, kept_ready, action: &Action, counted| {
+        let mut facts = cluster(20, 8);
+        let one = facts.services.get_mut(&action.service).unwrap();
+        (one.ready, one.kept_ready, one.namespaces_touched) =
+            (ready, kept_ready, vec!["n".into(), "payments".into()]);
+        check_target(&LimitRules::default(), &facts, action, counted)
+            .iter()
+            .any(|v| v.rule == LimitRule::BlastRadius)
+    };
+    for (ready, kept, action, is_refused) in [
+        (8, Some(6), restart("s0"), false),
+        (8, Some(0), restart("s0"), true),
+        (8, None, restart("s0"), true),
+        (0, Some(0), restart("s0"), false),
+        (8, Some(6), scale(6), false),
+        (8, Some(6), scale(5), true),
+        (8, Some(0), scale(7), true),
+        (8, Some(6), act(Remediation::Quarantine), true),
+    ] {
+        assert_eq!(
+            reaches(ready, kept, &action, RolloutCost::Strategy),
+            is_refused,
+            "{ready} ready, {kept:?} kept: {action:?}"
+        );
+        assert!(
+            reaches(ready, kept, &action, RolloutCost::Quarter),
+            "nodes of older releases decide so: {action:?}"
+        );
+    }
+}
+
+#[test]
+fn a_refusal_names_the_setting() {
+    let broken = Violation::new(
+        LimitRule::BlastRadius,
+        None,
+        "a failure of n/s0 would reach payments",
+    )
+    .with_setting_name();
+    assert_eq!(
+        broken.reason,
+        "a failure of n/s0 would reach payments (policy: `limits.blast_radius`)"
+    );
+    let other = Violation::new(LimitRule::Protected, None, "labelled");
+    assert_eq!(other.clone().with_setting_name(), other);
+}
+
+#[test]
+fn rejects_future_and_stale_timestamps() {
+    let rules = LimitRules::default();
+    let now = Timestamp(1_000_000);
+    assert!(check_age(&rules, now, now, now).is_empty());
+    assert_eq!(
+        check_age(&rules, now.plus_ms(1), now, now)[0].rule,
+        LimitRule::StaleEvidence
+    );
+    assert_eq!(
+        check_age(&rules, now, now.plus_ms(-10_001), now)[0].rule,
+        LimitRule::StaleFacts
+    );
+}
+
+#[test]
+fn irreversible_actions_need_higher_confidence() {
+    let rules = LimitRules::default();
+    assert!(check_confidence(&rules, RemediationKind::Scale, 0.86).is_none());
+    assert!(check_confidence(&rules, RemediationKind::RolloutRestart, 0.86).is_some());
+    assert_eq!(
+        check_confidence(&rules, RemediationKind::Scale, f64::NAN)
+            .unwrap()
+            .rule,
+        LimitRule::Malformed
+    );
+}
