@@ -42,6 +42,9 @@ async fn logs_contain_no_secrets() {
         .with_max_level(tracing::Level::TRACE)
         .with_writer(written.clone())
         .finish();
+    // With a single subscriber in the process, tracing disables a log statement for all threads if
+    // another test's thread reaches it first.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
     // The subscriber applies to this thread, which runs the whole test.
     let _guard = tracing::subscriber::set_default(subscriber);
 

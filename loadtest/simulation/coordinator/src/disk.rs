@@ -258,7 +258,7 @@ impl DiskState {
             match change {
                 NameChange::Set(path, id) => drop(self.durable_names.insert(path, id)),
                 NameChange::Gone(path) | NameChange::RenamedAway(path) => {
-                    drop(self.durable_names.remove(&path))
+                    self.durable_names.remove(&path);
                 }
             }
         }

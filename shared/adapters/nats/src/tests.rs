@@ -330,6 +330,9 @@ async fn questions_reach_one_process_that_answers() {
         owner.questions("picket.test").await.unwrap(),
         owner.questions("picket.test").await.unwrap(),
     ];
+    // The server handles the messages of one connection in order, so it has both subscriptions
+    // once it has responded to this.
+    owner.ask("picket.other", Vec::new()).await.unwrap_err();
     // Longer than the server accepts without compression.
     let long = vec![b'x'; 3 << 20];
     let expected = long.clone();

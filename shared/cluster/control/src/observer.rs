@@ -576,7 +576,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 // A good grade lets the next action begin. The observer still watches this one
                 // until its window ends.
                 Some((_, watch)) if is_good && !watch.undo && !is_over(watch) => {
-                    drop(self.settled.insert(id.clone()))
+                    self.settled.insert(id.clone());
                 }
                 // The observer repeats the grade until the ledger shows it, because an undo that is
                 // impossible now may be possible after the next reading.

@@ -135,7 +135,7 @@ pub fn change(tree: &mut Value, other: &Value, rng: &mut ChaCha8Rng) {
         8 => match place {
             Value::Array(items) => drop(items.pop()),
             Value::Object(fields) => {
-                drop(fields.insert(format!("k{}", rng.random::<u8>()), scalar(rng)))
+                fields.insert(format!("k{}", rng.random::<u8>()), scalar(rng));
             }
             other => *other = Value::Object(Map::new()),
         },

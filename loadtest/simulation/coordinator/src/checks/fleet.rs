@@ -32,10 +32,10 @@ pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
                 wanted.entry(entry.clone()).or_insert(&proposal.action);
             }
             (Command::Approve { entry, .. }, Some(Reply::Done)) => {
-                drop(approved.insert(entry.clone()))
+                approved.insert(entry.clone());
             }
             (Command::Claim { .. }, Some(Reply::Claimed { claim })) => {
-                drop(claimed.insert(claim.entry.clone(), claim.token))
+                claimed.insert(claim.entry.clone(), claim.token);
             }
             (
                 Command::Report {

@@ -185,7 +185,7 @@ impl<'a> InvariantChecker<'a> {
                 }
             }
             (Command::PostFacts { facts }, Reply::Done) => {
-                drop(self.facts.insert(facts.cluster.clone(), (**facts).clone()))
+                self.facts.insert(facts.cluster.clone(), (**facts).clone());
             }
             (Command::PostChanges { facts, gone, .. }, Reply::Done) => {
                 if let Some(known) = self.facts.get_mut(&facts.cluster) {
