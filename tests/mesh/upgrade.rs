@@ -1,7 +1,9 @@
 //! Tests that this version opens what released versions stored.
 
 use crate::run::{free_port, lock_mesh, picket};
+use picket::wiring::Wiring;
 use picket_core::config::Config;
+use picket_core::ports::Bus as _;
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
@@ -77,6 +79,37 @@ fn moved(folder: &Path) -> Config {
     config
 }
 
+/// Returns the topics and values in the blocks of a JetStream stream, oldest first.
+///
+/// A record has its length (4 bytes), sequence number (8), time (8), subject length (2), subject, value and checksum (8).
+fn stored_topics(blocks: &Path) -> Vec<(String, Vec<u8>)> {
+    let bytes = ["1.blk", "2.blk"]
+        .map(|block| std::fs::read(blocks.join(block)).unwrap())
+        .concat();
+    let (mut rest, mut topics) = (bytes.as_slice(), Vec::new());
+    while let Some(length) = rest.first_chunk() {
+        let record = rest
+            .split_off(..u32::from_le_bytes(*length) as usize)
+            .unwrap();
+        let subject_length = u16::from_le_bytes([record[20], record[21]]);
+        let (subject, value) = record[22..record.len() - 8].split_at(subject_length.into());
+        // Deleted records have no subject.
+        if let Some(topic) = str::from_utf8(subject).unwrap().strip_prefix("topics.") {
+            topics.push((topic.to_owned(), value.to_vec()));
+        }
+    }
+    topics
+}
+
+/// The sample is older than the week for which the bus keeps topics, so the server drops them when it opens the stream. This stores the same bytes again.
+#[tokio::main(flavor = "current_thread")]
+async fn republish(config: &Path, topics: Vec<(String, Vec<u8>)>) {
+    let bus = Wiring::load(config).unwrap().bus().await.unwrap();
+    for (topic, value) in topics {
+        bus.put(&topic, value).await.unwrap();
+    }
+}
+
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn resumes_from_first_release_data() {
@@ -99,6 +132,8 @@ fn resumes_from_first_release_data() {
     );
     let config = moved(mesh.folder.path());
     let data = mesh.folder.path().join("data/nats").display().to_string();
+    let topics =
+        stored_topics(&Path::new(&data).join("jetstream/jetstream/$G/streams/PICKET_TOPICS/msgs"));
     mesh.start(&[
         "bus",
         "--data",
@@ -129,6 +164,7 @@ fn resumes_from_first_release_data() {
         (&"autonomous".into(), &12.into()),
         "{phases:#}"
     );
+    republish(&mesh.folder.path().join("picket.yaml"), topics);
     let incidents: Vec<Value> =
         serde_json::from_slice(&mesh.ask(&["incident", "ls", "--json"]).stdout).unwrap();
     assert!(
