@@ -29,7 +29,7 @@ const SCRAPE_S: i64 = 5;
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// The faults, with their services and the symptoms that may reveal them.
-const FAULTS: [(FaultKind, &str, &[&str]); 5] = [
+const FAULTS: [(FaultKind, &str, &[&str]); 6] = [
     (
         FaultKind::CrashLoop,
         "insights/events",
@@ -40,6 +40,7 @@ const FAULTS: [(FaultKind, &str, &[&str]); 5] = [
         "logistics/tracking",
         &["oom_killed", "memory_high"],
     ),
+    (FaultKind::MemoryLeak, "media/images", &["memory_high"]),
     (FaultKind::LatencySpike, "shop/cart", &["latency_high"]),
     (
         FaultKind::ErrorSurge,
