@@ -2,7 +2,7 @@
 //! how long each stage took.
 
 use crate::cargo::{cargo, target_directory, workspace};
-use crate::test_programs::{self, Options};
+use crate::test_programs::{self, Options, cargo_command};
 use crate::{dashboard, model, packages};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::path::Path;
@@ -38,6 +38,7 @@ const WITHOUT_PLANTED_FAULTS: &[&str] = &[
     "--deny",
     "warnings",
 ];
+const DOCTESTS: &[&str] = &["test", "--locked", "--doc", "--quiet"];
 const FORMAT: &[&str] = &["fmt", "--all", "--check"];
 const LINTS: &[&str] = &[
     "clippy",
@@ -50,6 +51,7 @@ const LINTS: &[&str] = &[
 
 /// Test programs that only compute and do not depend on real time, the longest first.
 const CPU_BOUND: &[&str] = &[
+    "lints as shipped",
     "loadtest/simulation/mesh/tests/planted_faults.rs",
     "loadtest/lab/tests/scenarios/main.rs",
     "loadtest/simulation/mesh/tests/mesh_seeds.rs",
@@ -64,6 +66,10 @@ const CPU_BOUND: &[&str] = &[
     "tests/protocol_model/tests/protocol/main.rs",
     "loadtest/lab/src/lib.rs",
     "src/lib.rs",
+    "agents/diagnosis/src/lib.rs",
+    "coordinator/state_machine/src/lib.rs",
+    "loadtest/simulator/tests/emitters.rs",
+    "shared/detection/src/lib.rs",
     "documentation",
 ];
 
@@ -155,14 +161,17 @@ pub fn test(thorough: bool) -> Result<()> {
     packages::ensure_venv()?;
     stages.end("set-up");
     run("format", FORMAT, &mut stages)?;
-    run("lints as shipped", WITHOUT_PLANTED_FAULTS, &mut stages)?;
 
     heading("tests");
     let mut programs = test_programs::build(XTASK)?;
     programs.extend(test_programs::build(PRODUCT)?);
     stages.end("compiling, lints");
     let model = model::ensure(&target_directory()?.join("debug/picket"))?;
-    programs.push(test_programs::documentation(PRODUCT));
+    programs.push(cargo_command(
+        "documentation",
+        &[DOCTESTS, PRODUCT].concat(),
+    ));
+    programs.push(cargo_command("lints as shipped", WITHOUT_PLANTED_FAULTS));
     let tally = test_programs::run(
         programs,
         &Options {
@@ -363,7 +372,7 @@ mod tests {
             .iter()
             .copied()
             .chain(THOROUGH.iter().map(|(source, ..)| *source))
-            .filter(|source| *source != "documentation");
+            .filter(|source| source.ends_with(".rs"));
         for source in sources {
             assert!(workspace().join(source).exists(), "{source} does not exist");
         }

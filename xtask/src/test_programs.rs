@@ -141,21 +141,16 @@ fn program(message: Message, root: &Path) -> Result<Option<TestProgram>> {
     }))
 }
 
-/// Returns the examples in the documentation as a test program. Only cargo can run them.
-pub fn documentation(selection: &[&str]) -> TestProgram {
+/// Returns a cargo command as a program, so that it can run beside the tests.
+pub fn cargo_command(name: &str, arguments: &[&str]) -> TestProgram {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let arguments = ["test", "--locked", "--doc", "--quiet"]
-        .iter()
-        .chain(selection)
-        .map(PathBuf::from);
     TestProgram {
-        source: "documentation".to_owned(),
+        source: name.to_owned(),
         command: std::iter::once(PathBuf::from(program))
-            .chain(arguments)
+            .chain(arguments.iter().map(PathBuf::from))
             .collect(),
         folder: workspace(),
-        // Uses the same compiler as the other tests; otherwise the workspace
-        // would be compiled again.
+        // With another compiler than that of the tests, cargo would compile the workspace again.
         environment: vec![(WRAPPER, clippy_driver())],
     }
 }

@@ -4,3 +4,6 @@ mod denial;
 mod earn;
 mod emitter;
 mod zero;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -6,6 +6,9 @@ use picket_coordinator_simulation::{Options, run_seed};
 use picket_state_machine as rule;
 use std::fmt;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Maximum number of seeds until a fault must be found.
 const SEEDS_MAX: u64 = 200;
 

@@ -4,6 +4,9 @@ use picket_coordinator_simulation::{Options, Outcome, Summary, run_seed, run_see
 use rand::{RngExt as _, SeedableRng as _};
 use std::hash::{BuildHasher as _, RandomState};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// These seeds cover every set-up, and within them each planted fault is found
 /// (`planted_faults.rs`), so a similar bug fails this test reliably. The meaning of a seed changes
 /// whenever the simulation draws random numbers differently. Therefore every bug that a seed has

@@ -5,6 +5,9 @@ use picket_mesh_simulation::{run_seed, run_seeds};
 use rand::{RngExt as _, SeedableRng as _};
 use std::hash::{BuildHasher as _, RandomState};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const FIXED: std::ops::RangeInclusive<u64> = 1..=8;
 /// Number of random seeds per run.
 const RANDOM_SEEDS: u64 = 8;

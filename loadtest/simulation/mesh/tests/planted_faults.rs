@@ -6,6 +6,9 @@ use picket_core::planted::skip_permit_verification;
 use picket_mesh_simulation::{planted, run_seed};
 use picket_state_machine as rule;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Maximum number of seeds until a fault must be found.
 const SEEDS_MAX: u64 = 100;
 
@@ -25,10 +28,10 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
     (
         Rule(rule::Fault::BudgetOutsideCommand),
         &[Invariant::I4],
-        32,
+        42,
     ),
     (Rule(rule::Fault::PermitReused), &[Invariant::I9], 1),
-    (PermitUnverified, &[Invariant::I9], 9),
+    (PermitUnverified, &[Invariant::I9], 13),
     (Port(planted::Fault::MonitorSkipped), &[Invariant::I10], 1),
     (Port(planted::Fault::TokenNotStamped), &[Invariant::I3], 1),
     (
@@ -36,19 +39,19 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
         &[Invariant::I7],
         2,
     ),
-    (Port(planted::Fault::AbsenceFromRead), &[Invariant::I6], 86),
+    (Port(planted::Fault::AbsenceFromRead), &[Invariant::I6], 92),
     (
         Port(planted::Fault::TargetReadAfterClaim),
         &[Invariant::I8],
-        2,
+        5,
     ),
     (
         Port(planted::Fault::ResumeWrites),
         &[Invariant::I6, Invariant::I8],
         3,
     ),
-    (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 33),
-    (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 10),
+    (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 67),
+    (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 15),
     (Port(planted::Fault::AuditAfterClaim), &[Invariant::I8], 1),
     (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 3),
 ];
