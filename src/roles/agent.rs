@@ -1,4 +1,4 @@
-//! `picket agent --kind sre|finops|secops`: diagnoses incidents and proposes actions. It has no
+//! `picket agent`: diagnoses incidents and proposes actions. It has no
 //! write access to any cluster.
 
 use super::pager::Pager;

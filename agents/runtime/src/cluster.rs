@@ -365,7 +365,6 @@ mod tests {
     use picket_core::action::Digest;
     use picket_core::signal::{MetricPoint, MetricValue, Resource, SignalBatch, SignalKind};
     use picket_core::workload_names::WorkloadNames;
-    use picket_detection::DetectionSettings;
 
     #[test]
     fn ticks_as_soon_as_report_arrives() {
@@ -400,26 +399,10 @@ mod tests {
         );
     }
 
-    fn settings(cluster: &ClusterName) -> AgentSettings {
-        AgentSettings {
-            name: "test".into(),
-            clusters: vec![cluster.clone()],
-            replay: false,
-            tick_ms: 5_000,
-            settle_ms: 5_000,
-            again_ms: 15_000,
-            page_after_ms: 60_000,
-            attempts_max: 3,
-            detection: DetectionSettings::default(),
-            correlation: CorrelationSettings::default(),
-            stopwatch: Arc::new(|| 0.0),
-        }
-    }
-
     #[tokio::test]
     async fn attributes_telemetry_by_published_names() {
         let cluster = ClusterName::from("east");
-        let settings = settings(&cluster);
+        let settings = AgentSettings::for_tests(&cluster);
         let mut view = ClusterView::new(&cluster, &[], &settings);
         let (bus, workload) = (
             InMemoryBus::default(),
@@ -451,7 +434,7 @@ mod tests {
     #[tokio::test]
     async fn backlog_updates_baselines_once_per_interval() {
         let (cluster, bus) = (ClusterName::from("east"), InMemoryBus::default());
-        let settings = settings(&cluster);
+        let settings = AgentSettings::for_tests(&cluster);
         let start = Timestamp(1_797_988_380_000);
         let workload = ServiceId::new("east", "shop", "cart");
         let resource = Resource {

@@ -159,3 +159,90 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::EarlyPolicy;
+    use picket_adapters::in_memory::InMemoryBus;
+    use picket_core::coordination::{Answer, Command, CoordinatorStatus, WatchPage};
+    use picket_core::diagnosis::Diagnosis;
+    use picket_core::ids::{AgentKind, RequestId};
+    use picket_core::incident::Incident;
+    use picket_core::limits::LimitRules;
+    use picket_core::ports::DiagnosisContext;
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    /// Ports of a mesh without incidents. They count watches and allow no other call.
+    #[derive(Default)]
+    struct IdlePorts {
+        watches: AtomicU32,
+    }
+
+    impl Coordinator for &IdlePorts {
+        async fn submit(&self, _: RequestId, command: Command) -> PortResult<Answer> {
+            panic!("unexpected command {command:?}")
+        }
+
+        async fn status(&self) -> PortResult<CoordinatorStatus> {
+            panic!("unexpected read of the status")
+        }
+
+        async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
+            panic!("unexpected read of the ledger")
+        }
+
+        async fn watch(&self, revision: u64, _: u64) -> PortResult<WatchPage> {
+            self.watches.fetch_add(1, Ordering::Relaxed);
+            Ok(WatchPage {
+                changes: Vec::new(),
+                revision,
+                compacted: false,
+                now: None,
+            })
+        }
+    }
+
+    impl DiagnosticEngine for &IdlePorts {
+        async fn diagnose(&self, _: &Incident, _: &DiagnosisContext) -> PortResult<Diagnosis> {
+            panic!("unexpected diagnosis")
+        }
+    }
+
+    impl Notifier for &IdlePorts {
+        async fn notify(&self, _: &str, text: &str) -> PortResult<()> {
+            panic!("unexpected page {text}")
+        }
+    }
+
+    #[tokio::test]
+    async fn idle_agents_call_the_coordinator_once_per_step() {
+        let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
+        let members = AgentKind::ALL.map(|kind| {
+            let profile = AgentProfile {
+                kind,
+                findings: None,
+                monthly_saving_usd: |_, _| None,
+                patient: false,
+            };
+            let policy = EarlyPolicy {
+                rules: LimitRules::default(),
+            };
+            (
+                profile,
+                AgentPorts {
+                    bus: bus.clone(),
+                    coordinator: &idle,
+                    engine: &idle,
+                    policy,
+                    notifier: &idle,
+                },
+            )
+        });
+        let mut agents = AgentGroup::new(members, AgentSettings::for_tests(&"east".into()), 0);
+        for second in 0..10 {
+            agents.step(Timestamp(second * 1000)).await.unwrap();
+        }
+        assert_eq!(idle.watches.load(Ordering::Relaxed), 10);
+    }
+}

@@ -65,3 +65,22 @@ pub struct AgentPorts<B, C, D, P, N> {
 /// Returns findings that need a long window instead of a deviation, such as waste. Called once per
 /// service and tick.
 pub type FindAnomalies = fn(&mut Detector, &ServiceId, &Readings, Timestamp) -> Vec<Anomaly>;
+
+#[cfg(test)]
+impl AgentSettings {
+    pub(crate) fn for_tests(cluster: &ClusterName) -> Self {
+        Self {
+            name: "test".into(),
+            clusters: vec![cluster.clone()],
+            replay: false,
+            tick_ms: 5_000,
+            settle_ms: 5_000,
+            again_ms: 15_000,
+            page_after_ms: 60_000,
+            attempts_max: 3,
+            detection: DetectionSettings::default(),
+            correlation: CorrelationSettings::default(),
+            stopwatch: Arc::new(|| 0.0),
+        }
+    }
+}

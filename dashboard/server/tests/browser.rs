@@ -1,6 +1,6 @@
 //! Tests the page in a real browser: an incident appears and settles, and STOP takes effect.
 //!
-//! Needs node, npm, Chromium and a page built by `cargo xtask dashboard`.
+//! Needs node, npm and Chromium.
 
 mod fake;
 

@@ -137,7 +137,7 @@ fn cycles(
             let load = Load::new(*clients, options.seconds);
             picket.push(print_result(
                 &format!("picket, {clients} clients, round {round}"),
-                { Picket::start(programs, &folder.join("picket"))?.measure(&load.options(&[]))? },
+                Picket::start(programs, &folder.join("picket"))?.measure(&load.options(&[]))?,
             ));
             if with_etcd {
                 let etcd = Etcd::start(programs, &folder.join("etcd"))?;

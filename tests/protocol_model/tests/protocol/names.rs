@@ -15,7 +15,7 @@ fn invariant_numbers_match_the_code() {
     assert_eq!(numbered.len(), 12, "only I12 is not modelled");
     for name in numbered {
         assert!(
-            code.contains(&format!("Self::{name} => \"")),
+            code.contains(&format!("Self::{name} =>")),
             "{name} is not an invariant of the code"
         );
     }
