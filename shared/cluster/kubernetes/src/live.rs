@@ -453,8 +453,9 @@ macro_rules! scenes {
             }
 
             #[tokio::test]
+            #[ignore = "needs a cluster: PICKET_TEST_KUBECONFIG=FILE"]
             async fn in_a_real_cluster() {
-                let Ok(kubeconfig) = std::env::var(super::VARIABLE) else { return };
+                let kubeconfig = std::env::var(super::VARIABLE).expect(super::VARIABLE);
                 let scene = super::Fixture::real(&kubeconfig, &stringify!($scene).replace('_', "-")).await;
                 super::$scene(&scene).await;
                 scene.end().await;
