@@ -53,6 +53,9 @@ const FALSE_HARM: f64 = 0.05;
 const RECOVERY_BOUND: f64 = 3.0;
 /// The bound for a cost saving: six samples without harm.
 const SAVING_BOUND: f64 = 6.5;
+/// The bound for a larger volume: seven healthy samples in a row. The forecast starts again with
+/// the new size, and a volume that still fills shows no symptom until it has six new points.
+const VOLUME_BOUND: f64 = 7.5;
 /// The minimum number of samples for a grade.
 const SAMPLES_MIN: usize = 3;
 /// The number of samples at the end of the window that must be healthy.
@@ -74,6 +77,8 @@ impl Watch {
         }
         let bound = if self.is_saving() {
             SAVING_BOUND
+        } else if self.kind == RemediationKind::ExpandVolume {
+            VOLUME_BOUND
         } else {
             RECOVERY_BOUND
         };

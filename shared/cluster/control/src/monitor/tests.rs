@@ -49,6 +49,22 @@ fn grade(after: Vec<Health>, now_s: i64) -> Option<&'static str> {
 }
 
 #[test]
+fn larger_volume_is_watched_until_its_forecast_has_enough_points() {
+    let grade_after = |later: &[Symptom], now_s: i64| {
+        let sample = |at| alone(health(at, 0.1, 0.0, if at < 45 { &[] } else { later }));
+        let expansion = Watch {
+            kind: RemediationKind::ExpandVolume,
+            symptoms: vec![Symptom::DiskFilling],
+            ..watch((15..=now_s).step_by(5).map(sample).collect())
+        };
+        grade_of(&expansion, now_s)
+    };
+    assert_eq!(grade_after(&[], 40), None);
+    assert_eq!(grade_after(&[], 45), Some("recovered"));
+    assert_eq!(grade_after(&[Symptom::DiskFilling], 60), Some("no_effect"));
+}
+
+#[test]
 fn three_healthy_samples_mean_recovery() {
     let good = |at| health(at, 0.1, 0.0, &[]);
     assert_eq!(grade(vec![good(5), good(10), good(15), good(20)], 20), None);
