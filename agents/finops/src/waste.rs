@@ -25,6 +25,10 @@ pub fn findings(
     readings: &Readings,
     now: Timestamp,
 ) -> Vec<Anomaly> {
+    if readings.replicas_desired == Some(0) {
+        // An operator who scales the service up again needs it, even before its first request.
+        detector.reset_idle_time(service, now);
+    }
     // A service without pods wastes nothing. If the number of replicas is unknown, picket cannot
     // check that all pods were measured.
     let Some(replicas) = readings.replicas_desired.filter(|replicas| *replicas > 0) else {

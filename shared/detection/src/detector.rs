@@ -404,6 +404,13 @@ impl Detector {
         )
     }
 
+    /// Discards the idle time that a service had before `at`.
+    pub fn reset_idle_time(&mut self, service: &ServiceId, at: Timestamp) {
+        if let Some(state) = self.services.get_mut(service) {
+            state.reset_idle_time(at);
+        }
+    }
+
     /// Returns the number of points dropped because a limit was reached.
     #[must_use]
     pub fn left_out(&self) -> u64 {

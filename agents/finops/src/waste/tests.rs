@@ -121,6 +121,22 @@ fn service_without_request_metrics_is_never_idle() {
 }
 
 #[test]
+fn workload_that_is_scaled_up_from_zero_is_watched_for_two_more_weeks() {
+    let mut quiet = Workload::new(Some(0));
+    assert!(quiet.after_days(14.5)[0].is_established());
+    let at_zero = Readings {
+        replicas_desired: Some(0),
+        ..Readings::default()
+    };
+    let found = findings(&mut quiet.detector, &service(), &at_zero, quiet.now);
+    assert_eq!(summarise(&found), []);
+    assert_eq!(
+        summarise(&quiet.after_days(1.5)),
+        [(Symptom::Idle, 1.0, 14.0, false)]
+    );
+}
+
+#[test]
 fn idle_finding_is_actionable_after_two_weeks() {
     let mut quiet = Workload::new(Some(7));
     assert_eq!(summarise(&quiet.after_days(0.9)), []);

@@ -7,6 +7,10 @@ use picket_core::time::Timestamp;
 use std::cmp::Reverse;
 
 impl ServiceState {
+    pub fn reset_idle_time(&mut self, at: Timestamp) {
+        self.requests.begin(self.arrival.sender_time(at));
+    }
+
     /// Updates the idle time up to `now`, from the `replicas` pods that reported last. This ignores
     /// pods that were replaced or scaled down. If fewer pods report, the service counts as
     /// unmeasured.
