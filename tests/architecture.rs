@@ -82,7 +82,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     (
         "picket-clouds",
-        &["picket-core", "picket-files", "picket-http"],
+        &[
+            "picket-core",
+            "picket-adapters",
+            "picket-files",
+            "picket-http",
+        ],
     ),
     (
         "picket-coordinator",

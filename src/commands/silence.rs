@@ -39,7 +39,7 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
     // and may be forged.
     let (digest, at) = (
         Proposal::digest_of(&proposal.alerts),
-        picket_chatops::wall_clock()().0,
+        picket_adapters::clock::wall_clock().0,
     );
     let mut request = SilenceRequest {
         incident: proposal.incident,

@@ -3,12 +3,12 @@
 use crate::wiring::Wiring;
 use crate::{pages, parts, side_files};
 use anyhow::Context as _;
+use picket_adapters::clock::wall_clock;
 use picket_chatops::answers::answerer::Pace;
 use picket_chatops::approver::PerPerson;
 use picket_chatops::people::PersonName;
 use picket_chatops::service::{AnswerContext, ChatOps, Clocks};
 use picket_chatops::settings::ChatOpsSettings;
-use picket_chatops::wall_clock;
 use picket_coordinator::tls::Identity;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;
@@ -37,7 +37,7 @@ pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<Chat>> {
     }
     let clocks = Clocks {
         run: wiring.now(),
-        wall: wall_clock(),
+        wall: Arc::new(wall_clock),
     };
     let chat = ChatOps::start(
         &settings,

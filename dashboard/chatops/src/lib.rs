@@ -28,18 +28,3 @@ pub mod summary;
 pub mod teams;
 pub mod text;
 pub mod words;
-
-use picket_core::time::Clock;
-use picket_core::time::Timestamp;
-use std::sync::Arc;
-
-/// Returns the wall clock in milliseconds since the Unix epoch, which Slack's timestamps use.
-#[must_use]
-pub fn wall_clock() -> Clock {
-    Arc::new(|| {
-        let since = std::time::SystemTime::now()
-            .duration_since(std::time::UNIX_EPOCH)
-            .unwrap_or_default();
-        Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
-    })
-}

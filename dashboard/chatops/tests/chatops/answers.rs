@@ -3,6 +3,7 @@
 
 use super::mock::{DEADLINE, MockServer, eventually, quick_http};
 use super::slack_shape::check_body;
+use picket_adapters::clock::wall_clock;
 use picket_chatops::answers::alertmanager::{Alertmanager, Labels};
 use picket_chatops::answers::answer_log::AnswerLog;
 use picket_chatops::answers::answerer::{Answer, Answerer, Pace};
@@ -15,7 +16,6 @@ use picket_chatops::answers::thread::ThreadReplies;
 use picket_chatops::dashboard_link::Dashboard;
 use picket_chatops::retry::RetryLimits;
 use picket_chatops::slack::client::{SlackClient, Transport};
-use picket_chatops::wall_clock;
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, Principal, ServiceId};
 use picket_core::incident_record::IncidentRecord;
@@ -369,7 +369,12 @@ async fn silences_only_confirmed_alerts() {
         Alertmanager::new(quick_http(), &settings).unwrap(),
     )]);
     let silences = Arc::new(
-        Silences::open(folder.path().join("silences.json"), servers, wall_clock()).unwrap(),
+        Silences::open(
+            folder.path().join("silences.json"),
+            servers,
+            Arc::new(wall_clock),
+        )
+        .unwrap(),
     );
     let proposals = SilenceProposals {
         bus: bus.clone(),
@@ -377,7 +382,7 @@ async fn silences_only_confirmed_alerts() {
         service_of: Arc::new(service_of),
         slack: Some((bot(&mock), None)),
         dashboard: Dashboard::default(),
-        clock: wall_clock(),
+        clock: Arc::new(wall_clock),
     };
     proposals.answer(&finding()).await.unwrap();
     check_body(&mock.sent("/api/chat.postMessage").remove(0).body);
@@ -412,12 +417,12 @@ async fn silences_only_confirmed_alerts() {
     let requests = SilenceRequests {
         bus: bus.clone(),
         silences: silences.clone(),
-        wall: wall_clock(),
+        wall: Arc::new(wall_clock),
         signer_of: Arc::new(signer_of),
     };
     let _follows = tokio::spawn(requests.run());
     let ask = async |digest: Digest, signer: Option<&str>| {
-        let at = wall_clock()().0;
+        let at = wall_clock().0;
         let mut request = SilenceRequest {
             incident: "inc-1".into(),
             digest,

@@ -5,6 +5,7 @@ use super::answers::{Server, Topics, record, service_of};
 use super::ledger::Ledger;
 use super::mock::{DEADLINE, MockServer, RecordedRequest};
 use super::slack_shape::{all_text, check_body, value_of};
+use picket_adapters::clock::wall_clock;
 use picket_chatops::answers::answerer::Pace;
 use picket_chatops::answers::settings::SilenceSettings;
 use picket_chatops::approver::PerPerson;
@@ -13,7 +14,6 @@ use picket_chatops::retry::RetryLimits;
 use picket_chatops::service::{AnswerContext, ChatOps, Clocks};
 use picket_chatops::settings::{ChatOpsSettings, PersonSettings};
 use picket_chatops::slack::signature::sign;
-use picket_chatops::wall_clock;
 use picket_core::ids::Principal;
 use picket_core::ports::Bus as _;
 use picket_core::secret::Secret;
@@ -47,7 +47,7 @@ async fn press(
         .append_pair("payload", &payload.to_string())
         .finish()
         .into_bytes();
-    let timestamp = (wall_clock()().0 / 1000).to_string();
+    let timestamp = (wall_clock().0 / 1000).to_string();
     let signature = sign(&Secret::new(SIGNING), &timestamp, &body);
     let request = reqwest::Client::new().post(format!("http://{address}/slack/interactions"));
     let request = request
@@ -102,8 +102,8 @@ async fn button_silences_alerts() {
 
     let ledger = Ledger::new();
     let clocks = Clocks {
-        run: wall_clock(),
-        wall: wall_clock(),
+        run: Arc::new(wall_clock),
+        wall: Arc::new(wall_clock),
     };
     let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
     let chat = ChatOps::start(&settings, &folder.path().join("state"), approver, clocks)

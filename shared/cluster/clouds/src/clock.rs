@@ -2,7 +2,7 @@
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// A wall clock for signatures and credentials. Tests use their own.
 pub trait Clock: Send + Sync {
@@ -18,11 +18,7 @@ pub struct SystemClock;
 
 impl Clock for SystemClock {
     fn now_s(&self) -> i64 {
-        SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .map_or(0, |since| {
-                i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
-            })
+        picket_adapters::clock::wall_clock().0 / 1000
     }
 
     fn wait_s(&self, seconds: u64) -> BoxFuture<'static, ()> {
