@@ -33,8 +33,8 @@ pub fn Detail() -> impl IntoView {
 fn empty(id: Option<String>) -> String {
     match id {
         Some(id) => format!(
-            "The dashboard no longer lists {id}. To read its history in the audit log, run: \
-             picket incident {id}."
+            "The dashboard no longer lists {id}. To see it in a terminal, run: \
+             picket incident show {id}."
         ),
         None => "Select an incident to see its summary, evidence, other possible causes and \
                  safety checks."
