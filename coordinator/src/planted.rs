@@ -1,5 +1,7 @@
-//! Faults that tests plant in this crate, to prove that the simulation finds them. They are
-//! compiled only with the feature `planted-faults`.
+//! Faults that tests plant in this crate, to prove that the simulation finds them. Without the
+//! feature `planted-faults`, `is_planted` is false at compile time.
+
+use std::cell::Cell;
 
 /// A fault. At most one is planted at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,50 +55,27 @@ impl Fault {
     ];
 }
 
-#[cfg(feature = "planted-faults")]
-mod on {
-    use super::Fault;
-    use std::cell::Cell;
-
-    thread_local! {
-        static PLANTED: Cell<Option<Fault>> = const { Cell::new(None) };
-        static COUNTER: Cell<u64> = const { Cell::new(0) };
-    }
-
-    /// Plants a fault on this thread, or removes it.
-    pub fn plant(fault: Option<Fault>) {
-        PLANTED.set(fault);
-        COUNTER.set(0);
-    }
-
-    #[must_use]
-    pub fn is_planted(fault: Fault) -> bool {
-        PLANTED.get() == Some(fault)
-    }
-
-    /// Returns the next number of a counter that is not replicated.
-    #[must_use]
-    pub fn local_number() -> u64 {
-        COUNTER.set(COUNTER.get() + 1);
-        COUNTER.get()
-    }
+thread_local! {
+    static PLANTED: Cell<Option<Fault>> = const { Cell::new(None) };
+    static COUNTER: Cell<u64> = const { Cell::new(0) };
 }
 
+/// Plants a fault on this thread, or removes it.
 #[cfg(feature = "planted-faults")]
-pub use on::{is_planted, local_number, plant};
-
-/// Always false: this build contains no faults.
-#[cfg(not(feature = "planted-faults"))]
-#[must_use]
-#[inline]
-pub const fn is_planted(_: Fault) -> bool {
-    false
+pub fn plant(fault: Option<Fault>) {
+    PLANTED.set(fault);
+    COUNTER.set(0);
 }
 
-/// Never called: this build contains no faults.
-#[cfg(not(feature = "planted-faults"))]
 #[must_use]
 #[inline]
-pub const fn local_number() -> u64 {
-    0
+pub fn is_planted(fault: Fault) -> bool {
+    cfg!(feature = "planted-faults") && PLANTED.get() == Some(fault)
+}
+
+/// Returns the next number of a counter that is not replicated.
+#[must_use]
+pub fn local_number() -> u64 {
+    COUNTER.set(COUNTER.get() + 1);
+    COUNTER.get()
 }

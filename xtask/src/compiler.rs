@@ -15,16 +15,19 @@ const OPTIMISED: &[&str] = &[
     "gate",
     "many_leases",
     "mesh_seeds",
-    "picket_detection",
     "picket_diagnosis",
     "picket_embedding",
-    "picket_loadtest",
-    "picket_state_machine",
-    "planted",
     "planted_faults",
     "protocol",
     "scenarios",
     "seeds",
+];
+/// Large test programs for which level 1 gives the shortest sum of build time and run time.
+const LIGHTLY_OPTIMISED: &[&str] = &[
+    "picket_detection",
+    "picket_loadtest",
+    "picket_state_machine",
+    "planted",
 ];
 
 /// Returns the program for `RUSTC_WORKSPACE_WRAPPER`.
@@ -44,17 +47,21 @@ pub fn run_if_wrapper() -> std::io::Result<()> {
     }
     let mut command = Command::new(clippy_driver());
     command.args(&arguments);
-    if skips_optimisation(&arguments) {
-        // Level 0 alone would turn debug assertions on.
-        command.args(["-Copt-level=0", "-Cdebug-assertions=off"]);
-    }
+    command.args(optimisation_options(&arguments));
     Err(command.exec())
 }
 
-fn skips_optimisation(arguments: &[OsString]) -> bool {
+fn optimisation_options(arguments: &[OsString]) -> &'static [&'static str] {
     let name = arguments.iter().skip_while(|a| *a != "--crate-name").nth(1);
-    arguments.iter().any(|a| a == "--test")
-        && name.is_some_and(|name| OPTIMISED.iter().all(|known| name != known))
+    let name = name.and_then(|name| name.to_str()).unwrap_or_default();
+    if arguments.iter().all(|a| a != "--test") || OPTIMISED.contains(&name) {
+        &[]
+    } else if LIGHTLY_OPTIMISED.contains(&name) {
+        &["-Copt-level=1", "-Ccodegen-units=16"]
+    } else {
+        // Level 0 alone would turn debug assertions on.
+        &["-Copt-level=0", "-Cdebug-assertions=off"]
+    }
 }
 
 /// Returns the driver beside cargo, where rustup installs it, or else its name
@@ -75,7 +82,7 @@ mod tests {
     fn libraries_and_listed_tests_keep_their_profile() {
         let skips = |line: &str| {
             let arguments: Vec<_> = line.split(' ').map(OsString::from).collect();
-            skips_optimisation(&arguments)
+            !optimisation_options(&arguments).is_empty()
         };
         assert!(skips("rustc --crate-name picket_core --test"));
         assert!(!skips("rustc --crate-name picket_core --crate-type lib"));

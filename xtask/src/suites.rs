@@ -24,7 +24,7 @@ const PRODUCT: &[&str] = &[
 /// xtask is built separately, so that its dependencies have the same features as in the build of
 /// `cargo xtask` and are not compiled again.
 const XTASK: &[&str] = &["--package", "xtask"];
-/// Lints the packages that contain planted faults once more without them, as they are released.
+/// Lints the packages that compile other code without planted faults, as they are released.
 const WITHOUT_PLANTED_FAULTS: &[&str] = &[
     "clippy",
     "--locked",
@@ -32,16 +32,17 @@ const WITHOUT_PLANTED_FAULTS: &[&str] = &[
     "picket-core",
     "--package",
     "picket-state-machine",
-    "--package",
-    "picket-coordinator",
     "--",
     "--deny",
     "warnings",
 ];
 const DOCTESTS: &[&str] = &["test", "--locked", "--doc", "--quiet"];
 const FORMAT: &[&str] = &["fmt", "--all", "--check"];
+/// Incremental compilation slows a first build down, so only `check` uses it.
+const INCREMENTAL: &str = "--config=build.incremental=true";
 const LINTS: &[&str] = &[
     "clippy",
+    INCREMENTAL,
     "--locked",
     "--all-targets",
     "--",
@@ -255,7 +256,7 @@ pub fn check(base: Option<&str>) -> Result<()> {
     let selection: Vec<&str> = changed
         .iter()
         .flat_map(|name| ["--package", name.as_str()])
-        .chain(["--lib", "--bins"])
+        .chain(["--lib", "--bins", INCREMENTAL])
         .collect();
     let programs = test_programs::build(&selection)?;
     let workers = std::thread::available_parallelism().map_or(2, usize::from);

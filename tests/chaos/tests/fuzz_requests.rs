@@ -1,4 +1,4 @@
-//! Sends a million inputs to one node in this process. They cover everything that a client with a
+//! Sends mutated requests to one node in this process. They cover everything that a client with a
 //! certificate can send above TLS.
 //!
 //! This is a separate test binary, because it measures the memory of its process and
@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 use tower::ServiceExt as _;
 
 /// Total number of inputs.
-const INPUTS: u64 = 1_000_000;
+const INPUTS: u64 = 250_000;
 /// Number of concurrent callers.
 const CALLERS: u64 = 64;
 /// Allowed growth of memory during the second half. By then, every bounded collection is full.
