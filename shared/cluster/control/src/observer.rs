@@ -85,6 +85,7 @@ pub struct Observer<B, C, R> {
     is_standby: bool,
     seq: u64,
     revision: u64,
+    has_read_ledger: bool,
     watches: BTreeMap<EntryId, (ServiceId, Watch)>,
     /// The watched actions that already have a good grade. The observer still looks for harm until
     /// their window ends.
@@ -133,6 +134,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             is_standby: false,
             seq: 0,
             revision: 0,
+            has_read_ledger: false,
             watches: BTreeMap::new(),
             settled: BTreeSet::new(),
             lacked_pods: BTreeMap::new(),
@@ -326,7 +328,7 @@ fn due(last: &mut Option<Timestamp>, now: Timestamp, period_ms: i64) -> bool {
 }
 
 fn json<T: serde::Serialize>(value: &T) -> Vec<u8> {
-    serde_json::to_vec(value).expect("boundary types are plain data")
+    serde_json::to_vec(value).expect("serialization cannot fail")
 }
 
 /// The current and the usual value.

@@ -73,12 +73,13 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     pub(super) async fn follow_ledger(&mut self, now: Timestamp) -> PortResult<()> {
         let page = self.coordinator.watch(self.revision, 0).await?;
-        let entries = if page.compacted || self.revision == 0 {
+        let entries = if page.compacted || !self.has_read_ledger {
             self.coordinator.entries(PROPOSALS_MAX).await?
         } else {
             page.changes.into_iter().map(|c| c.entry).collect()
         };
         self.revision = page.revision;
+        self.has_read_ledger = true;
         for entry in entries {
             self.apply_entry(entry);
         }
