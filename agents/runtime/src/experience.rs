@@ -68,7 +68,7 @@ impl Experience {
         let one = one.after(self.by_topic.get(&topic));
         bus.put(
             &topic,
-            serde_json::to_vec(&one).expect("boundary types are plain data"),
+            serde_json::to_vec(&one).expect("serialization cannot fail"),
         )
         .await?;
         // Update the cache now, because another action may end before the next refresh.

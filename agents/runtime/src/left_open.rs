@@ -40,7 +40,7 @@ pub(super) async fn resolve_left_open<B: Bus>(
         ) = (IncidentStatus::Resolved, now, None);
         bus.put(
             &value.topic,
-            serde_json::to_vec(&record).expect("boundary types are plain data"),
+            serde_json::to_vec(&record).expect("serialization cannot fail"),
         )
         .await?;
     }

@@ -67,7 +67,7 @@ impl Work {
     /// Returns the digest that permits, approvals and claims refer to.
     ///
     /// # Panics
-    /// Never: the type is plain data.
+    /// Does not panic, because serialization cannot fail.
     #[must_use]
     pub fn digest(&self) -> Digest {
         Digest::of(&serde_json::to_vec(self).expect("serialization cannot fail"))

@@ -33,7 +33,7 @@ impl Confirmation {
     /// Returns what the person signs.
     ///
     /// # Panics
-    /// Never: the type is plain data.
+    /// Does not panic, because serialization cannot fail.
     #[must_use]
     pub fn statement(&self) -> Vec<u8> {
         let mut statement = b"picket runbook 1\n".to_vec();

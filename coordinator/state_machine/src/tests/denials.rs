@@ -60,7 +60,7 @@ fn denial_applies_to_all_agents_for_the_incident() {
         cause: Cause::IdleService,
         ..scale(1, 2)
     };
-    assert_eq!(w.denied(savings), [L::DeniedBefore], "whoever asks");
+    assert_eq!(w.denied(savings), [L::DeniedBefore], "for any agent");
 }
 
 #[test]

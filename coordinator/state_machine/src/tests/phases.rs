@@ -20,7 +20,7 @@ fn judge(w: &mut World, episode: &str, correct: bool) {
         correct,
         diagnosed: true,
         stated: Some(0.95),
-        by: "whoever".into(),
+        by: "kim".into(),
         at: Timestamp(0),
     };
     assert_eq!(

@@ -229,7 +229,7 @@ fn a_late_resolve_by_undo_is_refused_too() {
     let id = w.done(limit(service("shop", 1)));
     w.grade(&id, regressed());
     w.after_ms(20_000);
-    assert_eq!(w.at(&id), S::UndoFailed, "nobody claimed it");
+    assert_eq!(w.at(&id), S::UndoFailed, "no actuator claimed it");
     w.stop(false);
     w.resume();
     assert_eq!(

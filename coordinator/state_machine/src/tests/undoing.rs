@@ -48,7 +48,7 @@ fn an_undo_that_fails_pages_and_keeps_the_scope() {
     w.report(
         &child,
         Report::NoEffect {
-            why: "somebody changed it".into(),
+            why: "another client changed it".into(),
         },
     );
     assert_eq!(
@@ -269,7 +269,7 @@ fn late_regression_pages_when_undo_fails() {
     w.report(
         &child,
         Report::NoEffect {
-            why: "somebody else has changed it".into(),
+            why: "another client has changed it".into(),
         },
     );
     let entry = w.entry(&id);
@@ -279,7 +279,7 @@ fn late_regression_pages_when_undo_fails() {
             entry.paging,
             entry.violations[0].reason.as_str()
         ),
-        (S::Settled, true, "somebody else has changed it")
+        (S::Settled, true, "another client has changed it")
     );
     w.read();
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);

@@ -209,7 +209,7 @@ impl Kubeconfig {
             other: Default::default(),
         }];
         all.current_context = Some(name);
-        Ok(serde_json::to_string_pretty(&all).expect("plain data"))
+        Ok(serde_json::to_string_pretty(&all).expect("serialization cannot fail"))
     }
 
     /// Connects with the credentials of the context, including its credential plugin. Call it

@@ -18,7 +18,7 @@ const DEFAULT_MAX: usize = 60;
 /// Returns the page `docs/configuration-reference.md`.
 ///
 /// # Panics
-/// Never: schemas and defaults are plain data.
+/// Does not panic, because serialization cannot fail.
 #[must_use]
 pub fn reference() -> String {
     let schema = serde_json::to_value(schemars::schema_for!(Config)).expect("a schema is JSON");
