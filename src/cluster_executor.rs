@@ -124,15 +124,15 @@ impl RemediationExecutor for ClusterExecutor {
     }
 
     /// Raises the fences of all executors. The cluster is fenced even if the clouds fail.
-    async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
+    async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         let in_clouds = match &self.clouds {
             Some(clouds) => clouds.fence_all(token).await,
-            None => Ok(()),
+            None => Ok(Vec::new()),
         };
-        match &self.cluster {
+        let read_only = match &self.cluster {
             ClusterRoute::Direct(executor) => executor.fence_all(token).await?,
             ClusterRoute::Routed(executor) => executor.fence_all(token).await?,
-        }
-        in_clouds
+        };
+        in_clouds.and(Ok(read_only))
     }
 }

@@ -21,6 +21,7 @@ pub mod roles;
 pub mod sandbox;
 pub mod side_files;
 pub mod startup;
+mod stop_report;
 pub mod team_library;
 pub mod unattributed;
 pub mod up;

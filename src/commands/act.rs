@@ -260,6 +260,7 @@ async fn print_stop_progress(wiring: &Wiring, keep_undos: bool) -> anyhow::Resul
             message = now;
         }
         if !stop.stopping {
+            crate::stop_report::print(wiring, &stop.fences_confirmed, stop.epoch).await;
             return Ok(());
         }
         if tokio::time::Instant::now() > until {

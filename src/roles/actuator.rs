@@ -90,8 +90,17 @@ pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Jo
     ));
     let credentials = executor(known)?;
     tracing::info!(cluster, "actuator is up");
+    let (stop_reports, to_publish) = tokio::sync::watch::channel(None);
+    let step = async || {
+        let result = actuator.step(&*clock, WATCH_MS).await;
+        if let Some(report) = actuator.take_stop_report() {
+            stop_reports.send_replace(Some(report));
+        }
+        result
+    };
     tokio::select! {
-        () = super::drive(STEP_MS, &reporter, async || actuator.step(&*clock, WATCH_MS).await) => {}
+        () = super::drive(STEP_MS, &reporter, step) => {}
+        () = crate::stop_report::publish(wiring, cluster, to_publish) => {}
         () = reporter.poll_credentials(&credentials) => {}
         () = super::store::copy_audit_log(wiring, cluster) => {}
     }

@@ -153,7 +153,7 @@ impl<X: RemediationExecutor> RemediationExecutor for FailpointPort<X> {
         self.port.fence(work, token).await
     }
 
-    async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
+    async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         self.port.fence_all(token).await
     }
 

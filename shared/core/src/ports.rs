@@ -152,12 +152,12 @@ impl TargetSnapshot {
     /// Returns the digest that the claim records.
     ///
     /// # Panics
-    /// Never: plain data.
+    /// Does not panic, because serialization cannot fail.
     #[must_use]
     pub fn digest(&self) -> Digest {
         Digest::of(
             &serde_json::to_vec(&(&self.object, &self.resource_version, &self.content))
-                .expect("plain data"),
+                .expect("serialization cannot fail"),
         )
     }
 }
@@ -219,8 +219,12 @@ pub trait RemediationExecutor: Send + Sync {
         token: FencingToken,
     ) -> impl Future<Output = PortResult<()>> + Send;
     /// Raises the fences of all possible targets in the cluster to at least `token`, with the same
-    /// guarantee as [`Self::fence`].
-    fn fence_all(&self, token: FencingToken) -> impl Future<Output = PortResult<()>> + Send;
+    /// guarantee as [`Self::fence`]. Returns the namespaces that need no fence because the
+    /// credentials may not write there.
+    fn fence_all(
+        &self,
+        token: FencingToken,
+    ) -> impl Future<Output = PortResult<Vec<String>>> + Send;
     /// Cleans up what `prepare` created, such as a pull request, for work that will not be done.
     /// Succeeds if there is nothing to clean up, as with most executors.
     fn abandon(&self, _work: &Work) -> impl Future<Output = PortResult<()>> + Send {

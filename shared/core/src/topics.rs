@@ -27,6 +27,20 @@ pub fn first_scan(cluster: &ClusterName) -> String {
     format!("first-look.{}", clean_token(cluster.as_str()))
 }
 
+/// Returns the topic for the last STOP that a cluster confirmed; value: [`StopReport`].
+#[must_use]
+pub fn stop_report(cluster: &ClusterName) -> String {
+    format!("stop.{}.report", clean_token(cluster.as_str()))
+}
+
+/// What an actuator found when it raised the fences of a STOP.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StopReport {
+    pub stop_epoch: u64,
+    /// Namespaces without a fence, because the actuator may not write there.
+    pub read_only_namespaces: Vec<String>,
+}
+
 /// Returns the prefix of the topics of a cluster's services.
 #[must_use]
 pub fn services(cluster: &ClusterName) -> String {

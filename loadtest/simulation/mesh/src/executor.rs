@@ -111,7 +111,7 @@ impl RemediationExecutor for ClusterExecutor {
         self.executor.fence(work, token).await
     }
 
-    async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
+    async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         self.executor.fence_all(token).await
     }
 }

@@ -207,11 +207,12 @@ impl RemediationExecutor for CloudExecutor {
     }
 
     /// Tries every target even if some fail, and returns the first error.
-    async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
+    async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         let backends: Vec<Backend> = self.backends.values().cloned().collect();
         let fences = futures::stream::iter(backends)
             .map(|backend| async move { backend.fence(token).await });
         let ends: Vec<PortResult<()>> = fences.buffer_unordered(self.parallel).collect().await;
-        ends.into_iter().collect()
+        ends.into_iter().collect::<PortResult<()>>()?;
+        Ok(Vec::new())
     }
 }

@@ -28,6 +28,7 @@ use picket_core::ports::{
 };
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
+use picket_core::topics::StopReport;
 use retention::RetainedEntries;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -77,9 +78,6 @@ pub struct Actuator<C, X, A, J, L> {
     /// Claims that were sent but not answered. The actuator repeats the same request with the same
     /// reading of the target [M3].
     sent: BTreeMap<EntryId, SentClaim>,
-    /// The number of claims per permit that were refused because of outdated facts. The permit
-    /// stays valid, and the next claim needs a new request id.
-    refused: BTreeMap<EntryId, u32>,
     /// Permits that could not be claimed in the last step.
     late: BTreeSet<EntryId>,
     /// Prepared work that may have to be cleaned up.
@@ -92,6 +90,7 @@ pub struct Actuator<C, X, A, J, L> {
     unfenced: BTreeMap<EntryId, LedgerEntry>,
     /// Finished entries that stay in the journal.
     retained: RetainedEntries,
+    stop_report: Option<StopReport>,
 }
 
 /// The registration that allows the actuator to act.
@@ -169,13 +168,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             locks: OuterLocks::new(outer_lock),
             permits: BTreeMap::new(),
             sent: BTreeMap::new(),
-            refused: BTreeMap::new(),
             late: BTreeSet::new(),
             cleanup: CleanupQueue::default(),
             unproven: Vec::new(),
             unreported: Vec::new(),
             unfenced: BTreeMap::new(),
             retained: RetainedEntries::new(),
+            stop_report: None,
         }
     }
 
@@ -290,6 +289,12 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     }
 
     fn apply_entry(&mut self, entry: LedgerEntry, permit: Option<Permit>) {
+        // A second claim would replace the journal entry of the first, which proofs and restores
+        // need.
+        if permit.is_some() && (self.is_tracked(&entry.id) || self.unfenced.contains_key(&entry.id))
+        {
+            return;
+        }
         if entry.waits_for_fence() && self.is_ours(&entry) {
             self.unfenced.insert(entry.id.clone(), entry.clone());
         } else {
@@ -327,7 +332,6 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let permit = &pending.permit;
         match self.claim(epoch, pending, clock).await {
             Ok(Some((claimed, sent))) => {
-                self.refused.remove(&permit.body.entry);
                 self.execute(epoch, permit.body.stop_epoch, &claimed, sent, clock)
                     .await
             }

@@ -332,7 +332,7 @@ impl RemediationExecutor for GitOpsExecutor {
             .map_err(retryable)
     }
 
-    async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
+    async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         for location in &self.locations {
             let _guard = location.mirror.lock().await;
             let wanted: Vec<_> = location.scopes().map(|scope| (scope, token)).collect();
@@ -341,7 +341,7 @@ impl RemediationExecutor for GitOpsExecutor {
                 .await
                 .map_err(retryable)?;
         }
-        Ok(())
+        Ok(Vec::new())
     }
 
     /// Closes the pull request of the work and deletes its branch.

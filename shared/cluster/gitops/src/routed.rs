@@ -200,7 +200,7 @@ impl<D: RemediationExecutor> RemediationExecutor for Routed<D> {
     }
 
     /// Fences both, because actions on either route may be in progress.
-    async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
+    async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         self.git.fence_all(token).await?;
         self.direct.fence_all(token).await
     }

@@ -443,7 +443,7 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         fences::fence_target(&self.objects, work.action(), token).await
     }
 
-    async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
+    async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         fences::fence_namespaces(&self.objects, &self.allowed_namespaces, token).await
     }
 }

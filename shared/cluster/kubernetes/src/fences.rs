@@ -99,12 +99,12 @@ async fn fence_certificates<O: Objects>(
 
 /// Raises the fence of every namespace with a workload that Picket may change, and checks that
 /// the server enforces it. `allowed_namespaces` contains the namespaces that the credentials may
-/// read; empty for all.
+/// read; empty for all. Returns the namespaces that were skipped because they are read-only.
 pub(super) async fn fence_namespaces<O: Objects>(
     objects: &O,
     allowed_namespaces: &[String],
     token: FencingToken,
-) -> PortResult<()> {
+) -> PortResult<Vec<String>> {
     let workloads = workload::list(objects, allowed_namespaces).await?;
     let touched = workloads
         .iter()
@@ -118,7 +118,7 @@ pub(super) async fn fence_namespaces<O: Objects>(
             namespaces.entry(namespace).or_default().push(workload);
         }
     }
-    let (mut raised, mut missing) = (Vec::new(), None);
+    let (mut raised, mut read_only, mut missing) = (Vec::new(), Vec::new(), None);
     for (name, workloads) in &namespaces {
         match raise_until_confirmed(objects, &Kind::namespace(name), token, false).await {
             Ok(()) => raised.push((*name, workloads)),
@@ -129,6 +129,7 @@ pub(super) async fn fence_namespaces<O: Objects>(
                     namespace = name,
                     "STOP sets no fence: Picket may not write here"
                 );
+                read_only.push((*name).to_owned());
             }
             // A namespace that refuses its fence does not stop the others from getting theirs. The
             // error names the namespace, and the STOP stays unconfirmed until the fence is set.
@@ -139,7 +140,7 @@ pub(super) async fn fence_namespaces<O: Objects>(
     for (name, workloads) in raised {
         verify_enforced(objects, name, workloads, token).await?;
     }
-    missing.map_or(Ok(()), Err)
+    missing.map_or(Ok(read_only), Err)
 }
 
 /// Returns whether the credentials may write in a namespace. Permissions can be limited to named
@@ -459,14 +460,10 @@ mod tests {
     #[tokio::test]
     async fn needs_no_fence_without_write_permission() {
         let rights = |kind, name| server(0, true, Some((kind, name)));
-        rights(Kind::Pod, None)
-            .fence_all(FencingToken(9))
-            .await
-            .unwrap();
-        rights(Kind::Deployment, Some("pay"))
-            .fence_all(FencingToken(9))
-            .await
-            .unwrap();
+        for (kind, name) in [(Kind::Pod, None), (Kind::Deployment, Some("pay"))] {
+            let read_only = rights(kind, name).fence_all(FencingToken(9)).await;
+            assert_eq!(read_only.unwrap(), ["shop"]);
+        }
         for (kind, name) in [(Kind::Certificate, None), (Kind::Deployment, Some("cart"))] {
             let answer = rights(kind, name).fence_all(FencingToken(9)).await;
             assert!(

@@ -50,12 +50,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             claim: sent.journal.claim.clone(),
         };
         // The coordinator may have committed the claim despite an error. The claim stays in `sent`,
-        // and the same request id gets the same answer.
-        let attempt = self.refused.get(&entry).copied().unwrap_or(0);
+        // and the same request id gets the same answer. The id includes the audit record, so that a
+        // claim with another reading of the target never receives this claim's confirmation.
+        let id = format!("claim-{entry}-{epoch}-{}", sent.journal.claim.audit_hash);
         let answer = self
             .ports
             .coordinator
-            .submit(format!("claim-{entry}-{epoch}-{attempt}").into(), command)
+            .submit(id.into(), command)
             .await
             .map_err(ClaimError::Later)?;
         self.sent.remove(&entry);
@@ -75,13 +76,11 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 self.audit(clock(), "claim_refused", entry.as_str(), detail)
                     .await?;
                 if violations.iter().all(|v| v.rule == LimitRule::StaleFacts) {
-                    self.refused.insert(entry, attempt + 1);
                     return Err(ClaimError::Later(PortError::Unavailable {
                         what: "fresh facts".into(),
                         why: "the observer's facts are too old for a claim".into(),
                     }));
                 }
-                self.refused.remove(&entry);
                 Ok(None)
             }
             other => Err(ClaimError::Void(format!(

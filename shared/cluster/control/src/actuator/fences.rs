@@ -8,10 +8,16 @@ use picket_core::ports::{
 };
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
+use picket_core::topics::StopReport;
 
 impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
     Actuator<C, X, A, J, L>
 {
+    /// Returns the report on the last STOP, once.
+    pub const fn take_stop_report(&mut self) -> Option<StopReport> {
+        self.stop_report.take()
+    }
+
     /// Raises the cluster's fences to the token of the newest STOP if the coordinator is waiting
     /// for them, and reports once all are confirmed. Raising a fence is idempotent, so it is safe
     /// to repeat after a crash.
@@ -28,12 +34,17 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         if !stop.fences_missing.contains(&self.settings.cluster) || reported_epoch >= stop.epoch {
             return Ok(());
         }
-        self.ports.executor.fence_all(stop.fence_token).await?;
+        let read_only_namespaces = self.ports.executor.fence_all(stop.fence_token).await?;
         let works = self.unfenced_work(status).await?;
         for work in &works {
             self.ports.executor.fence(work, stop.fence_token).await?;
         }
-        let detail = serde_json::json!({ "stop_epoch": stop.epoch, "token": stop.fence_token, "open_claims": works.len() });
+        let detail = serde_json::json!({
+            "stop_epoch": stop.epoch,
+            "token": stop.fence_token,
+            "open_claims": works.len(),
+            "read_only_namespaces": read_only_namespaces,
+        });
         self.audit(
             clock(),
             "fences_raised",
@@ -41,6 +52,10 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             detail,
         )
         .await?;
+        self.stop_report = Some(StopReport {
+            stop_epoch: stop.epoch,
+            read_only_namespaces,
+        });
         let id = format!("fence-{}-{epoch}-{}", self.settings.cluster, stop.epoch);
         let command = Command::FenceRaised {
             actuator_epoch: epoch,

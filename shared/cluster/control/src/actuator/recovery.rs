@@ -113,7 +113,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
     }
 
-    fn is_tracked(&self, id: &EntryId) -> bool {
+    pub(super) fn is_tracked(&self, id: &EntryId) -> bool {
         self.sent.contains_key(id)
             || self.retained.contains(id)
             || self

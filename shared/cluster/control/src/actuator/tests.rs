@@ -4,6 +4,7 @@
 mod conflicts;
 mod fencing;
 mod locking;
+mod repeated_permits;
 mod retention;
 mod waiting;
 
@@ -110,6 +111,7 @@ struct Ledger {
     entries: BTreeMap<EntryId, FakeEntry>,
     changes: Vec<(EntryId, EntryState)>,
     claims: Claims,
+    granted: BTreeMap<EntryId, RequestId>,
     epochs: u64,
     stop: StopView,
     restore: Option<RestoreView>,
@@ -305,7 +307,7 @@ impl World {
 }
 
 impl Coordinator for World {
-    async fn submit(&self, _request_id: RequestId, command: Command) -> PortResult<Answer> {
+    async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         match &command {
             Command::Register | Command::UploadJournal { .. } => {}
             Command::Claim { .. } => self.record_call("claim"),
@@ -317,7 +319,9 @@ impl Coordinator for World {
         let mut ledger = self.ledger.lock().unwrap();
         match command {
             Command::Claim { claim } => {
-                if ledger.claims == Claims::Refused {
+                // Like the real coordinator, this one confirms only the granted request again.
+                let granted = ledger.granted.get(&claim.entry);
+                if ledger.claims == Claims::Refused || granted.is_some_and(|id| *id != request_id) {
                     return Ok(Answer::Refused {
                         violations: vec![Violation::new(LimitRule::Cooldown, None, "too soon")],
                     });
@@ -325,6 +329,7 @@ impl Coordinator for World {
                 if ledger.claims != (Claims::Unanswered { committed: false }) {
                     ledger.entries.get_mut(&claim.entry).unwrap().claim = Some(claim.clone());
                     ledger.set(&claim.entry, EntryState::Claimed);
+                    ledger.granted.insert(claim.entry.clone(), request_id);
                 }
                 if ledger.claims != Claims::Confirmed {
                     return Err(PortError::Timeout {
@@ -523,7 +528,7 @@ impl RemediationExecutor for World {
         Ok(())
     }
 
-    async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
+    async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         self.record_call(&format!("fence all {token}"));
         if self.targets_unavailable.load(Ordering::SeqCst) {
             return Err(PortError::Unavailable {
@@ -531,7 +536,7 @@ impl RemediationExecutor for World {
                 why: "away".into(),
             });
         }
-        Ok(())
+        Ok(vec!["kube-system".to_owned()])
     }
 
     async fn abandon(&self, _: &Work) -> PortResult<()> {

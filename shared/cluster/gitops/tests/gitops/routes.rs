@@ -89,9 +89,9 @@ impl RemediationExecutor for Cluster {
         self.fences.clone()
     }
 
-    async fn fence_all(&self, _: FencingToken) -> PortResult<()> {
+    async fn fence_all(&self, _: FencingToken) -> PortResult<Vec<String>> {
         self.note("fence_all");
-        Ok(())
+        Ok(Vec::new())
     }
 }
 

@@ -154,7 +154,7 @@ impl RemediationExecutor for RetryingExecutor {
     }
 
     /// Fences only the namespace of the test, and waits until the server's cache has the fence.
-    async fn fence_all(&self, token: FencingToken) -> PortResult<()> {
+    async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         let executor = self
             .0
             .executor()

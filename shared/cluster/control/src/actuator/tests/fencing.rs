@@ -53,6 +53,10 @@ async fn stop_raises_and_reports_fences_once() {
         ["fence all 9, unlocked", "fences raised, unlocked"]
     );
     assert_eq!(world.audited("fences_raised").await, 1);
+    let report = actuator.take_stop_report().unwrap();
+    assert_eq!(report.stop_epoch, 1);
+    assert_eq!(report.read_only_namespaces, ["kube-system"]);
+    assert_eq!(actuator.take_stop_report(), None);
     world.stop(2, 11);
     world.step(&mut actuator).await.unwrap();
     assert_eq!(

@@ -1,0 +1,45 @@
+//! Permits that arrive again after their claim was granted.
+
+use super::*;
+use picket_core::ports::Journal as _;
+
+fn repeat_permit(world: &World) {
+    world.calls();
+    let changes = &mut world.ledger.lock().unwrap().changes;
+    changes.push(("act-1".into(), EntryState::Permitted));
+}
+
+#[tokio::test]
+async fn repeated_permit_changes_neither_target_nor_journal() {
+    let what = "write".to_owned();
+    for errors in [vec![], vec![PortError::Timeout { what }]] {
+        let world = World::new();
+        let mut actuator = world.actuator();
+        *world.write_errors.lock().unwrap() = errors;
+        world.permit("act-1", "shop");
+        world.step(&mut actuator).await.unwrap();
+        let before = actuator.ports().journal.open_entries().await.unwrap();
+        assert_eq!(before.len(), 1);
+
+        repeat_permit(&world);
+        world.step(&mut actuator).await.unwrap();
+        assert_eq!(world.calls(), [""; 0]);
+        let after = actuator.ports().journal.open_entries().await.unwrap();
+        assert_eq!(after, before);
+    }
+}
+
+#[tokio::test]
+async fn repeated_permit_is_refused_after_its_claim_has_left_the_journal() {
+    let world = World::new();
+    let mut actuator = world.actuator();
+    world.permit("act-1", "shop");
+    world.step(&mut actuator).await.unwrap();
+    world.set("act-1", EntryState::Settled);
+    world.ledger.lock().unwrap().backup_revision = u64::MAX;
+
+    repeat_permit(&world);
+    world.step(&mut actuator).await.unwrap();
+    assert_eq!(world.calls(), ["read, locked", "claim, locked"]);
+    assert_eq!(world.audited("claim_refused").await, 1);
+}

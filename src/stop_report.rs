@@ -1,0 +1,99 @@
+//! Tells `picket stop` which namespaces have no fence. The reports travel over the bus, and STOP
+//! itself does not depend on them.
+
+use crate::wiring::Wiring;
+use picket_core::ids::ClusterName;
+use picket_core::ports::Bus;
+use picket_core::topics::{self, StopReport};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// Actuators of earlier releases send no report, so the wait for one is short.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Publishes each new report of a cluster's actuator, until the sender is dropped.
+pub async fn publish(
+    wiring: &Wiring,
+    cluster: &str,
+    mut reports: watch::Receiver<Option<StopReport>>,
+) {
+    let topic = topics::stop_report(&cluster.into());
+    while reports.changed().await.is_ok() {
+        let value = serde_json::to_vec(&*reports.borrow_and_update());
+        let put = async { anyhow::Ok(wiring.bus().await?.put(&topic, value?).await?) };
+        let sent = timeout(REPORT_TIMEOUT, put).await;
+        if let Err(error) = sent.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            tracing::warn!("cannot publish the report on STOP: {error:#}");
+        }
+    }
+}
+
+/// Prints the read-only namespaces of the clusters that have confirmed a STOP.
+pub async fn print(wiring: &Wiring, clusters: &[ClusterName], stop_epoch: u64) {
+    let deadline = Instant::now() + REPORT_TIMEOUT;
+    let bus = timeout_at(deadline, wiring.bus()).await;
+    let reports = futures::future::join_all(clusters.iter().map(async |cluster| {
+        let Ok(Ok(bus)) = &bus else { return None };
+        timeout_at(deadline, wait_for(bus, cluster, stop_epoch))
+            .await
+            .ok()
+    }));
+    for (cluster, report) in clusters.iter().zip(reports.await) {
+        if let Some(note) = describe(report.as_ref()) {
+            eprintln!("{cluster}: {note}");
+        }
+    }
+}
+
+async fn wait_for(bus: &impl Bus, cluster: &ClusterName, stop_epoch: u64) -> StopReport {
+    let mut polls = tokio::time::interval(POLL_INTERVAL);
+    loop {
+        polls.tick().await;
+        let latest = bus.latest(&topics::stop_report(cluster), 0).await;
+        let report = latest
+            .iter()
+            .flatten()
+            .filter_map(|latest| serde_json::from_slice::<StopReport>(&latest.value).ok())
+            .find(|report| report.stop_epoch == stop_epoch);
+        if let Some(report) = report {
+            return report;
+        }
+    }
+}
+
+fn describe(report: Option<&StopReport>) -> Option<String> {
+    match report.map(|report| report.read_only_namespaces.as_slice()) {
+        None => Some("confirmed; the audit log lists any namespaces without a fence".to_owned()),
+        Some([]) => None,
+        Some(namespaces) => Some(format!(
+            "no fence in {}, where Picket may not write",
+            namespaces.join(", ").escape_debug()
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_adapters::in_memory::InMemoryBus;
+
+    #[tokio::test]
+    async fn names_the_read_only_namespaces_of_this_stop() {
+        let (bus, east) = (InMemoryBus::default(), ClusterName::from("east"));
+        let value = br#"{"stop_epoch": 2, "read_only_namespaces": ["default", "openshift"]}"#;
+        bus.put(&topics::stop_report(&east), value.to_vec())
+            .await
+            .unwrap();
+        assert_eq!(
+            describe(Some(&wait_for(&bus, &east, 2).await)).unwrap(),
+            "no fence in default, openshift, where Picket may not write"
+        );
+        assert!(
+            timeout(POLL_INTERVAL, wait_for(&bus, &east, 3))
+                .await
+                .is_err()
+        );
+    }
+}
