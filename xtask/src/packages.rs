@@ -8,100 +8,107 @@ use anyhow::{Context as _, bail};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// A program and the Debian package that contains it.
+/// A file and the Debian package that contains it.
 #[derive(Copy, Clone)]
 pub struct Package {
-    program: &'static str,
+    /// A program, or another path relative to a folder of programs.
+    file: &'static str,
     debian: &'static str,
     why: &'static str,
 }
 
 pub const NATS: Package = Package {
-    program: "nats-server",
+    file: "nats-server",
     debian: "nats-server",
     why: "the telemetry bus",
 };
 /// The browser for the dashboard's test.
 pub const CHROMIUM: Package = Package {
-    program: "chromium",
+    file: "chromium",
     debian: "chromium",
     why: "the dashboard's test",
 };
 /// Runs the script of the browser test and downloads its driver.
 pub const NODE: Package = Package {
-    program: "node",
+    file: "node",
     debian: "nodejs",
     why: "the dashboard's test",
 };
 /// Downloads the browser's driver.
 pub const NPM: Package = Package {
-    program: "npm",
+    file: "npm",
     debian: "npm",
     why: "the dashboard's test",
 };
 /// Runs the OpenTelemetry SDK that the gateway is tested with, and can
 /// download the embedding model.
 pub const PYTHON: Package = Package {
-    program: "python3",
+    file: "python3",
     debian: "python3",
     why: "the OpenTelemetry SDK test",
 };
 /// The server for the tests of the external lock on etcd.
 pub const ETCD: Package = Package {
-    program: "etcd",
+    file: "etcd",
     debian: "etcd-server",
     why: "the test of the outer lock on etcd",
 };
 /// The server for the tests of the external lock on Redis.
 pub const REDIS: Package = Package {
-    program: "redis-server",
+    file: "redis-server",
     debian: "redis-server",
     why: "the test of the outer lock on Redis",
 };
 /// The server for tests that read an existing Prometheus.
 pub const PROMETHEUS: Package = Package {
-    program: "prometheus",
+    file: "prometheus",
     debian: "prometheus",
     why: "the tests of Prometheus",
 };
 /// An exporter that Prometheus scrapes in these tests.
 pub const NODE_EXPORTER: Package = Package {
-    program: "prometheus-node-exporter",
+    file: "prometheus-node-exporter",
     debian: "prometheus-node-exporter",
     why: "the tests of Prometheus",
 };
 /// The server for tests of the store. Debian installs it in one folder per version.
 pub const POSTGRES: Package = Package {
-    program: "postgres",
+    file: "postgres",
     debian: "postgresql",
     why: "the test of the store on PostgreSQL",
 };
 /// Sends alerts to Picket in a test of the whole mesh.
 pub const ALERTMANAGER: Package = Package {
-    program: "prometheus-alertmanager",
+    file: "prometheus-alertmanager",
     debian: "prometheus-alertmanager",
     why: "the test of alerts",
 };
 /// Used to change clusters through Git commits.
 pub const GIT: Package = Package {
-    program: "git",
+    file: "git",
     debian: "git",
     why: "changes by commits",
 };
 /// The server for the test of commits over SSH.
 pub const SSHD: Package = Package {
-    program: "sshd",
+    file: "sshd",
     debian: "openssh-server",
     why: "the test of commits over ssh",
 };
 pub const PROTOC: Package = Package {
-    program: "protoc",
+    file: "protoc",
     debian: "protobuf-compiler",
+    why: "the gRPC client for etcd",
+};
+/// The standard `.proto` files, which Debian ships apart from `protoc`.
+pub const PROTO_FILES: Package = Package {
+    file: "../include/google/protobuf/descriptor.proto",
+    debian: "libprotobuf-dev",
     why: "the gRPC client for etcd",
 };
 /// Gives processes their own networks, so that a test can separate them.
 pub const IPROUTE: Package = Package {
-    program: "ip",
+    file: "ip",
     debian: "iproute2",
     why: "partitions in the coordinator's chaos test",
 };
@@ -133,7 +140,7 @@ pub fn is_installed(program: &str) -> bool {
 /// # Errors
 /// Returns an error that names the missing packages if they cannot be installed.
 pub fn ensure(wanted: &[Package]) -> anyhow::Result<()> {
-    let missing: Vec<_> = wanted.iter().filter(|p| !is_installed(p.program)).collect();
+    let missing: Vec<_> = wanted.iter().filter(|p| !is_installed(p.file)).collect();
     if missing.is_empty() {
         return Ok(());
     }
@@ -144,11 +151,11 @@ pub fn ensure(wanted: &[Package]) -> anyhow::Result<()> {
         .collect::<Vec<_>>()
         .join(", ");
     install(&names, &list)?;
-    match missing.iter().find(|p| !is_installed(p.program)) {
+    match missing.iter().find(|p| !is_installed(p.file)) {
         Some(package) => bail!(
             "{} was installed, but `{}` is still missing",
             package.debian,
-            package.program
+            package.file
         ),
         None => Ok(()),
     }

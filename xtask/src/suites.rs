@@ -159,6 +159,7 @@ pub fn test(thorough: bool) -> Result<()> {
         packages::NODE,
         packages::NPM,
         packages::PROTOC,
+        packages::PROTO_FILES,
         packages::PYTHON,
         packages::IPROUTE,
     ])?;
@@ -208,7 +209,7 @@ pub fn real_cluster() -> Result<()> {
     // The tests run in the folder of their package.
     let kubeconfig = std::fs::canonicalize(&given)
         .with_context(|| format!("{VARIABLE}: cannot open {given}"))?;
-    packages::ensure(&[packages::PROTOC])?;
+    packages::ensure(&[packages::PROTOC, packages::PROTO_FILES])?;
     // With a smaller selection, cargo would compile the dependencies again with other features.
     let programs = test_programs::build(PRODUCT)?;
     let program = programs
