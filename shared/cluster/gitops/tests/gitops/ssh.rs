@@ -226,7 +226,8 @@ async fn ssh_works_under_a_random_user_id() {
     if let Ok(settings) = std::env::var(SETTINGS) {
         assert!(!Command::new("ssh").arg("-V").status().unwrap().success());
         let executor = repository.executor_with(&serde_json::from_str(&settings).unwrap(), "state");
-        return executor.fence_all(FencingToken(9)).await.unwrap();
+        executor.fence_all(FencingToken(9)).await.unwrap();
+        return;
     }
     let folder = repository.path();
     let (host, client) = (key(&folder.join("host")), key(&folder.join("client")));
