@@ -232,6 +232,14 @@ pub trait RemediationExecutor: Send + Sync {
     }
 }
 
+/// Reads the target of an action that another executor carries out.
+pub trait TargetInspector: Send + Sync {
+    /// Reads the target and checks the preconditions of the work. Unlike
+    /// [`RemediationExecutor::prepare`], it needs no permission to write, and its result MUST NOT
+    /// be used for a claim.
+    fn inspect(&self, work: &Work) -> impl Future<Output = PortResult<TargetSnapshot>> + Send;
+}
+
 /// Reads the cluster for the observer. It is separate from [`RemediationExecutor`] because the
 /// observer must never hold write credentials.
 pub trait ClusterReader: Send + Sync {

@@ -1,6 +1,7 @@
 //! The NetworkPolicy that isolates a workload, and the same policy after the quarantine is lifted.
 
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
 
 /// Returns the name of a service's policy.
 #[must_use]
@@ -11,21 +12,57 @@ pub fn policy_name(service: &str) -> String {
     }
 }
 
-/// Returns the spec that denies all traffic of the pods except name resolution.
-///
-/// Network policies are additive: traffic that another policy allows stays allowed. Blocking that
-/// too needs an admin policy.
-#[must_use]
-pub fn closed_spec(pod_labels: &Value) -> Value {
-    let dns = [
-        json!({"protocol": "UDP", "port": 53}),
-        json!({"protocol": "TCP", "port": 53}),
-    ];
-    json!({
-        "podSelector": {"matchLabels": pod_labels},
-        "policyTypes": ["Ingress", "Egress"],
-        "egress": [{"ports": dns}],
-    })
+/// The selector of a workload's pods. Journals store it, and older ones contain only the labels.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct PodSelector {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pod_labels: Option<Value>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pod_expressions: Option<Value>,
+}
+
+impl PodSelector {
+    /// Reads the selector of a workload or its manifest.
+    #[must_use]
+    pub fn of(workload: &Value) -> Self {
+        let selector = &workload["spec"]["selector"];
+        let (labels, expressions) = (&selector["matchLabels"], &selector["matchExpressions"]);
+        let has_labels = labels.as_object().is_some_and(|all| !all.is_empty());
+        let has_expressions = expressions.as_array().is_some_and(|all| !all.is_empty());
+        Self {
+            pod_labels: has_labels.then(|| labels.clone()),
+            pod_expressions: has_expressions.then(|| expressions.clone()),
+        }
+    }
+
+    /// Returns the spec that denies all traffic of the pods except name resolution.
+    ///
+    /// Network policies are additive: traffic that another policy allows stays allowed. Blocking
+    /// that too needs an admin policy.
+    ///
+    /// # Errors
+    /// Returns a message if the selector is empty, because it would match the whole namespace.
+    pub fn closed_spec(&self) -> Result<Value, &'static str> {
+        let selector: Map<String, Value> = [
+            ("matchLabels", &self.pod_labels),
+            ("matchExpressions", &self.pod_expressions),
+        ]
+        .into_iter()
+        .filter_map(|(key, part)| Some((key.to_owned(), part.clone()?)))
+        .collect();
+        if selector.is_empty() {
+            return Err("the workload has no selector for its pods");
+        }
+        let dns = [
+            json!({"protocol": "UDP", "port": 53}),
+            json!({"protocol": "TCP", "port": 53}),
+        ];
+        Ok(json!({
+            "podSelector": selector,
+            "policyTypes": ["Ingress", "Egress"],
+            "egress": [{"ports": dns}],
+        }))
+    }
 }
 
 /// Returns the spec of a lifted quarantine. It allows everything, but selects no pod.
@@ -42,4 +79,46 @@ pub fn lifted_spec() -> Value {
         "ingress": [{}],
         "egress": [{}],
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn selected_by(selector: &Value) -> Result<Value, &'static str> {
+        let spec = PodSelector::of(&json!({"spec": {"selector": selector}})).closed_spec()?;
+        Ok(spec["podSelector"].clone())
+    }
+
+    #[test]
+    fn policy_has_the_whole_selector_of_the_workload() {
+        let stable = json!([{"key": "track", "operator": "NotIn", "values": ["canary"]}]);
+        let both = json!({"matchLabels": {"app": "cart"}, "matchExpressions": stable});
+        assert_eq!(selected_by(&both), Ok(both));
+        assert_eq!(
+            selected_by(&json!({"matchLabels": {}, "matchExpressions": stable})),
+            Ok(json!({"matchExpressions": stable}))
+        );
+    }
+
+    #[test]
+    fn empty_selector_is_refused() {
+        for empty in [
+            json!(null),
+            json!({"matchLabels": {}, "matchExpressions": []}),
+        ] {
+            assert!(selected_by(&empty).is_err(), "{empty}");
+        }
+    }
+
+    #[test]
+    fn selector_with_labels_alone_keeps_its_stored_form() {
+        let stored = json!({"pod_labels": {"app": "cart"}});
+        let selector = PodSelector::deserialize(&stored).unwrap();
+        assert_eq!(serde_json::to_value(&selector).unwrap(), stored);
+        assert_eq!(
+            selector.closed_spec().unwrap()["podSelector"],
+            json!({"matchLabels": {"app": "cart"}})
+        );
+    }
 }

@@ -3,7 +3,7 @@
 use picket_core::ports::TargetSnapshot;
 use serde_json::Value;
 
-/// The state in the cluster. It is empty if the actuator's credentials allow no direct write.
+/// The state in the cluster. It is empty if the actuator's credentials do not allow reading it.
 #[derive(Copy, Clone, Debug, Default)]
 pub(crate) struct Live<'a> {
     pub object: Option<&'a Value>,

@@ -13,6 +13,7 @@ use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::outcome::{IN_GIT, ObjectRef, Receipt};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::proposal::Work;
+use picket_core::quarantine::PodSelector;
 use serde_json::Value;
 
 /// Maximum number of a file's commits that are searched for a different pod template.
@@ -214,11 +215,7 @@ async fn policy(
     if let Some(why) = plan::unmanaged_reason(&manifest.object) {
         return Err(refused(&deployment, why));
     }
-    reading.pod_labels = manifest
-        .object
-        .pointer("/spec/selector/matchLabels")
-        .filter(|labels| labels.is_object())
-        .cloned();
+    reading.pods = PodSelector::of(&manifest.object);
     let name = plan::file_name(&service.name);
     reading.path = manifest::joined(manifest::folder_of(&file.path), &name);
     // The policy's name contains the service's name, so the folder's files include it.

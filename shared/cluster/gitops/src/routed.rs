@@ -8,7 +8,9 @@ use picket_core::action::Remediation;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{
+    PortError, PortResult, Proof, RemediationExecutor, TargetInspector, TargetSnapshot,
+};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -55,7 +57,7 @@ pub struct Routed<D> {
     routes: Routes,
 }
 
-impl<D: RemediationExecutor> Routed<D> {
+impl<D: RemediationExecutor + TargetInspector> Routed<D> {
     pub const fn new(direct: D, git: GitOpsExecutor, routes: Routes) -> Self {
         Self {
             direct,
@@ -77,31 +79,41 @@ impl<D: RemediationExecutor> Routed<D> {
     /// Uses git, unless the cluster has a reason against the action: an autoscaler, a quota or a
     /// webhook defeats a commit just as it defeats a direct write.
     async fn through_git(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        // The Kubernetes executor would treat Picket's policy from git as a foreign object.
-        if matches!(work.action().remediation, Remediation::Quarantine) {
-            return self.git.prepare(work).await;
-        }
-        match self.direct.prepare(work).await {
-            Ok(before) => self.git.prepare_with(work, Live::of(&before)).await,
-            // It checks the preconditions before it checks the permission to write.
-            Err(error) if error.is_missing_permission() => self.git.prepare(work).await,
-            Err(error) => Err(error),
+        // A dry run would treat Picket's policy from git as a foreign object.
+        let before = if matches!(work.action().remediation, Remediation::Quarantine) {
+            self.inspect(work).await?
+        } else {
+            match self.direct.prepare(work).await {
+                Err(error) if error.is_missing_permission() => self.inspect(work).await?,
+                answer => Some(answer?),
+            }
+        };
+        let live = before.as_ref().map(Live::of).unwrap_or_default();
+        self.git.prepare_with(work, live).await
+    }
+
+    /// Reads the target in the cluster. Returns `None` if the credentials do not allow that.
+    async fn inspect(&self, work: &Work) -> PortResult<Option<TargetSnapshot>> {
+        match self.direct.inspect(work).await {
+            Err(error) if error.is_missing_permission() => Ok(None),
+            answer => answer.map(Some),
         }
     }
 
     /// Uses the Kubernetes API, unless permissions are missing or the object's owner would revert
     /// the write.
     async fn fall_back(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        let direct = self.direct.prepare(work).await;
-        let live = direct.as_ref().map(Live::of).unwrap_or_default();
-        let why = match &direct {
-            Err(error) if error.is_missing_permission() => error.to_string(),
-            Ok(_) => match self.git.owner(work, live).await? {
-                Some(owner) => format!("{owner} would revert a direct write"),
-                None => return direct,
+        let (before, why) = match self.direct.prepare(work).await {
+            Err(error) if error.is_missing_permission() => {
+                (self.inspect(work).await?, error.to_string())
+            }
+            Err(error) => return Err(error),
+            Ok(before) => match self.git.owner(work, Live::of(&before)).await? {
+                Some(owner) => (Some(before), format!("{owner} would revert a direct write")),
+                None => return Ok(before),
             },
-            Err(_) => return direct,
         };
+        let live = before.as_ref().map(Live::of).unwrap_or_default();
         tracing::info!(%why, "routing the action through git");
         let in_git = self.git.prepare_with(work, live).await;
         in_git.map_err(|error| match error {
@@ -119,7 +131,7 @@ fn is_in_git(object: &ObjectRef) -> bool {
     object.delivered().is_some()
 }
 
-impl<D: RemediationExecutor> RemediationExecutor for Routed<D> {
+impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for Routed<D> {
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         match (work, self.routes.of_work(work)) {
             // An undo uses the same route as its action.

@@ -5,6 +5,7 @@ mod conditions;
 mod fences;
 mod kinds;
 mod proofs;
+mod quarantine;
 mod status_updates;
 
 use super::objects::{Kind, Mode, Objects};
@@ -13,7 +14,9 @@ use super::{ACTION_ID, Executor, FENCING_TOKEN, STAMPED_GENERATION, stamp};
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::ids::ServiceId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{PortError, Proof, RemediationExecutor as _, TargetSnapshot};
+use picket_core::ports::{
+    PortError, Proof, RemediationExecutor as _, TargetInspector as _, TargetSnapshot,
+};
 use picket_core::proposal::Work;
 use picket_core::quarantine::lifted_spec;
 use picket_core::scope::FencingToken;
@@ -118,7 +121,7 @@ pub(super) async fn all<
     conditions::refuses_failed_preconditions(&make).await;
     conditions::respects_limit_ranges_and_quotas(&make).await;
     conditions::refuses_externally_managed_fields(&make).await;
-    a_second_quarantine_uses_the_same_policy(&seeded(make().await)).await;
+    quarantine::all(&make).await;
     restores_replicas_after_scale_to_zero(&seeded(make().await)).await;
     for remediation in catalogue() {
         fences::target_fence_rejects_earlier_writes(
@@ -280,6 +283,10 @@ async fn applies_once_with_its_stamp<W: TestCluster>(world: &W, remediation: &Re
         _ => super::plan::target(work.action()),
     });
     let before = executor.prepare(&work).await.unwrap();
+    let inspected = executor.inspect(&work).await.unwrap();
+    for part in ["target", "template"] {
+        assert_eq!(inspected.content[part], before.content[part], "{part}");
+    }
     assert_eq!(
         world.read(&before.object),
         untouched,
@@ -505,30 +512,4 @@ async fn restores_replicas_after_scale_to_zero<W: TestCluster>(world: &W) {
             noted
         );
     }
-}
-
-async fn a_second_quarantine_uses_the_same_policy<W: TestCluster>(world: &W) {
-    let (executor, work) = (executor(world), work(Remediation::Quarantine));
-    let before = executor.prepare(&work).await.unwrap();
-    let receipt = executor
-        .execute(&claimed("act-1", &work, 7), &before, NOW)
-        .await
-        .unwrap();
-    let lift = undo(Remediation::Quarantine, receipt);
-    let second = executor.prepare(&lift).await.unwrap();
-    executor
-        .execute(&claimed("act-2", &lift, 8), &second, NOW)
-        .await
-        .unwrap();
-    let third = executor.prepare(&work).await.unwrap();
-    let receipt = executor
-        .execute(&claimed("act-3", &work, 9), &third, NOW)
-        .await
-        .unwrap();
-    let made = world.read(&third.object).unwrap();
-    assert_eq!(
-        made["spec"]["podSelector"]["matchLabels"],
-        json!({"app": "cart"})
-    );
-    assert_eq!(receipt.before["/spec"], lifted_spec());
 }

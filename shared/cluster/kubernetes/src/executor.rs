@@ -4,14 +4,16 @@ use super::objects::{Kind, Mode, Objects};
 use super::patch::{Fields, merge_patch, values_at, with};
 use super::plan::{self, Reading};
 use super::{
-    certificate, fences, generation, history, ownership, preconditions, revisions, stamp, stateful,
-    workload,
+    certificate, fences, generation, history, ownership, preconditions, quarantine, revisions,
+    stamp, stateful,
 };
 use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{
+    PortError, PortResult, Proof, RemediationExecutor, TargetInspector, TargetSnapshot,
+};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -72,13 +74,9 @@ impl<O: Objects> Executor<O> {
             let (at, object) = certificate::find(&self.objects, &at).await?;
             return Ok((at, Some(plan::strip_unneeded(object))));
         }
-        let creates = matches!(
-            (work, remediation),
-            (Work::Do { .. }, Remediation::Quarantine)
-        );
         match self.objects.get(&at).await {
             Ok(object) => Ok((at, Some(plan::strip_unneeded(object)))),
-            Err(PortError::NotFound { .. }) if creates => Ok((at, None)),
+            Err(PortError::NotFound { .. }) if may_create(work) => Ok((at, None)),
             Err(error) => Err(error),
         }
     }
@@ -130,22 +128,7 @@ impl<O: Objects> Executor<O> {
                 }
             }
             Remediation::Quarantine => {
-                let at = workload::of_service(service);
-                let workload = self.objects.get(&at).await?;
-                if let Some(why) = plan::unmanaged_reason(&workload) {
-                    return Err(refused(&at, why));
-                }
-                if reading
-                    .target
-                    .as_ref()
-                    .is_some_and(|policy| stamp::token(policy).is_none())
-                {
-                    return Err(refused(
-                        &plan::target(action),
-                        "a policy of this name exists and was not created by Picket",
-                    ));
-                }
-                reading.pod_labels = workload.pointer("/spec/selector/matchLabels").cloned();
+                reading.pods = quarantine::pod_selector(&self.objects, service).await?;
             }
             _ => {}
         }
@@ -183,8 +166,9 @@ impl<O: Objects> Executor<O> {
 }
 
 impl<O: Objects> Executor<O> {
-    /// Reads the target and its related objects, and tries the write as a dry run.
-    async fn read(&self, work: &Work) -> PortResult<TargetSnapshot> {
+    /// Reads the target and its related objects, and checks the preconditions. Returns the fields
+    /// that the work would set.
+    async fn read(&self, work: &Work) -> PortResult<(ObjectRef, Reading, Fields)> {
         let action = work.action();
         let (at, target) = self.target(work).await?;
         let mut reading = Reading {
@@ -216,6 +200,12 @@ impl<O: Objects> Executor<O> {
                 return Err(refuse(why));
             }
         }
+        Ok((at, reading, fields))
+    }
+
+    /// Reads the target and tries the write as a dry run.
+    async fn dry_run(&self, work: &Work) -> PortResult<TargetSnapshot> {
+        let (at, mut reading, fields) = self.read(work).await?;
         let verb = if reading.target.is_some() {
             "patch"
         } else {
@@ -226,6 +216,10 @@ impl<O: Objects> Executor<O> {
             return Err(PortError::missing_permission(describe(&at), why));
         }
         let token = reading.target.as_ref().and_then(stamp::token);
+        if may_create(work) && reading.target.is_some() && token.is_none() {
+            let why = "a policy of this name exists and was not created by Picket";
+            return Err(refused(&at, why));
+        }
         let mut tried = fields.clone();
         let lowest = token
             .unwrap_or_default()
@@ -261,13 +255,29 @@ impl<O: Objects> Executor<O> {
             .into_iter()
             .filter(|(pointer, _)| !plan::is_volatile(pointer))
             .collect();
-        let content = serde_json::to_value(&reading).map_err(|e| refused(&at, &e.to_string()))?;
-        Ok(TargetSnapshot {
-            resource_version: version(reading.target.as_ref()),
-            object: at,
-            token,
-            content,
-        })
+        snapshot(at, &reading)
+    }
+}
+
+/// Returns whether the work creates its target if there is none.
+fn may_create(work: &Work) -> bool {
+    matches!(work, Work::Do { action } if action.remediation == Remediation::Quarantine)
+}
+
+fn snapshot(at: ObjectRef, reading: &Reading) -> PortResult<TargetSnapshot> {
+    let content = serde_json::to_value(reading).map_err(|e| refused(&at, &e.to_string()))?;
+    Ok(TargetSnapshot {
+        resource_version: version(reading.target.as_ref()),
+        object: at,
+        token: reading.target.as_ref().and_then(stamp::token),
+        content,
+    })
+}
+
+impl<O: Objects> TargetInspector for Executor<O> {
+    async fn inspect(&self, work: &Work) -> PortResult<TargetSnapshot> {
+        let (at, reading, _) = self.read(work).await?;
+        snapshot(at, &reading)
     }
 }
 
@@ -277,12 +287,12 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         // Controllers often update the status of an object. Nothing is claimed yet, so the executor
         // can read everything again.
         for attempt in 1..READS_MAX {
-            match self.read(work).await {
+            match self.dry_run(work).await {
                 Err(PortError::Conflict { .. }) => self.objects.pause(attempt).await,
                 answer => return answer,
             }
         }
-        self.read(work).await
+        self.dry_run(work).await
     }
 
     async fn execute(
@@ -523,7 +533,7 @@ pub(super) fn version(object: Option<&Value>) -> String {
         .to_owned()
 }
 
-fn refused(at: &ObjectRef, why: &str) -> PortError {
+pub(super) fn refused(at: &ObjectRef, why: &str) -> PortError {
     PortError::refused(describe(at), why)
 }
 

@@ -5,6 +5,7 @@
 mod add_ons;
 mod conformance;
 mod kinds;
+mod quarantine;
 mod status_updates;
 
 use super::objects::{Kind, Mode, Objects as _};
@@ -541,6 +542,7 @@ scenes! {
     deployment_tools: Deployment, helm_and_kubectl_still_work;
     deployment_event: Deployment, action_creates_event;
     deployment_refusals: Deployment, refuses_rollouts_that_would_hang;
+    deployment_quarantine: Deployment, quarantine::spares_other_workloads_and_is_lifted;
     stateful_set_fence: StatefulSet, fence_allows_later_actions;
     stateful_set_status: StatefulSet, status_updates::action_and_undo_land;
     stateful_set_undo: StatefulSet, kinds::changes_reach_pods_and_are_undone;

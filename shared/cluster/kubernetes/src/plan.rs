@@ -39,9 +39,9 @@ pub(super) struct Reading {
     /// The pod template of the requested revision, for a rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<Value>,
-    /// The labels that select the workload's pods, for a quarantine.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pod_labels: Option<Value>,
+    /// The selector of the workload's pods, for a quarantine.
+    #[serde(flatten)]
+    pub pods: quarantine::PodSelector,
     /// The fields in the server's dry run, with quantities as the server formats them. Fields that
     /// depend on the entry or the time are left out.
     #[serde(default)]
@@ -118,14 +118,8 @@ fn action_fields(
     now: Timestamp,
 ) -> Result<Fields, String> {
     if matches!(remediation, Remediation::Quarantine) {
-        let labels = reading
-            .pod_labels
-            .as_ref()
-            .ok_or("the labels of the workload's pods are not known")?;
-        return Ok(Fields::from([(
-            "/spec".to_owned(),
-            quarantine::closed_spec(labels),
-        )]));
+        let spec = reading.pods.closed_spec()?;
+        return Ok(Fields::from([("/spec".to_owned(), spec)]));
     }
     let target = reading.target.as_ref().ok_or("it does not exist")?;
     Ok(match remediation {

@@ -317,7 +317,7 @@ fn allowed<'a>(workload: &Value, budgets: impl Iterator<Item = &'a Value>) -> Op
 }
 
 /// Returns whether a selector matches the workload's pods. If that cannot be decided, it does.
-fn selects(selector: &Value, workload: &Value) -> bool {
+pub(super) fn selects(selector: &Value, workload: &Value) -> bool {
     let matches = || {
         let labels = workload.pointer("/spec/template/metadata/labels")?;
         let selector = Selector::try_from(LabelSelector::deserialize(selector).ok()?).ok()?;

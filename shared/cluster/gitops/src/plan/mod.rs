@@ -17,7 +17,7 @@ use crate::yaml::{self, EditResult};
 use picket_core::action::{Action, Remediation};
 use picket_core::outcome::{IN_GIT, ObjectRef};
 use picket_core::proposal::Work;
-use picket_core::quarantine::{closed_spec, policy_name};
+use picket_core::quarantine::{PodSelector, policy_name};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -41,9 +41,9 @@ pub(crate) struct Reading {
     /// For an undo: the file as the action left it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left: Option<String>,
-    /// For a quarantine: the labels that select the workload's pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pod_labels: Option<Value>,
+    /// For a quarantine: the selector of the workload's pods.
+    #[serde(flatten)]
+    pub pods: PodSelector,
     /// For a quarantine: the kustomizations that must list the new file, and the text to add.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listed_in: Vec<(File, String)>,
@@ -214,15 +214,11 @@ fn forward(
             .to_owned()),
         Remediation::Quarantine => {
             if found.is_some_and(|policy| !quarantine::is_ours(&policy.object)) {
-                return Err("a policy of this name exists and is not picket's".to_owned());
+                return Err("a policy of this name exists and was not created by Picket".to_owned());
             }
-            let labels = reading
-                .pod_labels
-                .as_ref()
-                .ok_or("the labels of the workload's pods are not known")?;
             Ok((
                 vec!["/spec".to_owned()],
-                quarantine::file(&action.service, &closed_spec(labels)),
+                quarantine::file(&action.service, &reading.pods.closed_spec()?),
             ))
         }
         Remediation::Rollback { .. } => {

@@ -153,6 +153,24 @@ async fn undo_requires_latest_action_commit() {
 }
 
 #[tokio::test]
+async fn quarantine_keeps_the_expressions_of_the_selector() {
+    let repository = Repository::new();
+    let selector =
+        "matchLabels: {}\n    matchExpressions: [{key: app, operator: In, values: [cart]}]";
+    let manifest = cart(2, 3).replace("matchLabels: {app: cart}", selector);
+    repository.commit("select by an expression", &[(CART, &manifest)]);
+    apply(&repository, "act-1", 7, &work(Remediation::Quarantine)).await;
+    let policy = repository
+        .show("clusters/east/shop/picket-quarantine-cart.yaml")
+        .unwrap();
+    assert!(
+        policy.contains("matchExpressions:") && policy.contains("operator: In"),
+        "{policy}"
+    );
+    assert!(!policy.contains("matchLabels"), "{policy}");
+}
+
+#[tokio::test]
 async fn quarantine_is_added_to_kustomization() {
     let (repository, quarantine) = (Repository::new(), work(Remediation::Quarantine));
     let receipt = apply(&repository, "act-1", 7, &quarantine).await;
@@ -338,7 +356,7 @@ async fn rejects_unsupported_changes_with_reason() {
             }),
         ),
         (
-            "not picket's",
+            "not created by Picket",
             folder("picket-quarantine-cart.yaml"),
             "kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {podSelector: {}}\n"
                 .into(),

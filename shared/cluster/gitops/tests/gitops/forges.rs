@@ -1,6 +1,7 @@
 //! Tests that requests are opened once, and merged only when their checks have succeeded.
 
 use crate::repository::{CART, NOW, Repository, cart, scale, work};
+use crate::routes::Cluster;
 use crate::server::{RecordedRequest, Server};
 use picket_core::action::Remediation;
 use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
@@ -454,11 +455,8 @@ async fn abandon_closes_request() {
         forge.pending(&scale(5), "begun").await;
         let mut settings = forge.settings();
         settings.entries[0].route = Route::Git;
-        let (direct, routes) = (
-            forge.repository.executor_with(&settings, "direct"),
-            Routes::of(&settings, &"east".into()),
-        );
-        let routed = Routed::new(direct, forge.executor(), routes);
+        let routes = Routes::of(&settings, &"east".into());
+        let routed = Routed::new(Cluster::new(Ok(json!({}))), forge.executor(), routes);
         for _ in 0..2 {
             routed.abandon(&scale(5)).await.unwrap();
         }

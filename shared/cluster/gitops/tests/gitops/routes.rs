@@ -6,7 +6,9 @@ use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{
+    PortError, PortResult, Proof, RemediationExecutor, TargetInspector, TargetSnapshot,
+};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -20,6 +22,8 @@ pub struct Cluster {
     /// The pod template of the revision to roll back to.
     revision: Value,
     prepares: PortResult<Value>,
+    /// The role can read the target, but not write it.
+    is_read_only: bool,
     fences: PortResult<()>,
     calls: Mutex<Vec<&'static str>>,
 }
@@ -29,6 +33,7 @@ impl Cluster {
         Self {
             revision: Value::Null,
             prepares,
+            is_read_only: false,
             fences: Ok(()),
             calls: Mutex::default(),
         }
@@ -47,9 +52,8 @@ impl Cluster {
     }
 }
 
-impl RemediationExecutor for Cluster {
-    async fn prepare(&self, _: &Work) -> PortResult<TargetSnapshot> {
-        self.note("prepare");
+impl TargetInspector for Cluster {
+    async fn inspect(&self, _: &Work) -> PortResult<TargetSnapshot> {
         let target = self.prepares.clone()?;
         Ok(TargetSnapshot {
             object: Self::at(),
@@ -57,6 +61,16 @@ impl RemediationExecutor for Cluster {
             token: None,
             content: json!({ "target": target, "template": self.revision }),
         })
+    }
+}
+
+impl RemediationExecutor for Cluster {
+    async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
+        self.note("prepare");
+        if self.is_read_only {
+            return Err(forbidden());
+        }
+        self.inspect(work).await
     }
 
     async fn execute(
@@ -320,28 +334,48 @@ async fn a_stateful_set_is_not_taken_for_the_deployment_of_its_name() {
 
 #[tokio::test]
 async fn rolls_back_to_the_proposed_revision() {
+    for (route, is_read_only) in [
+        (Route::Git, false),
+        (Route::Git, true),
+        (Route::Fallback, true),
+    ] {
+        let repository = Repository::new();
+        repository.commit("another bad release", &[(CART, &cart(3, 3))]);
+        let with_revision = |image: &str| {
+            let containers =
+                ["proxy:1", image].map(|name| json!({"image": format!("registry.local/{name}")}));
+            let mut cluster = Cluster::new(Ok(json!({})));
+            cluster.revision = json!({"spec": {"containers": containers}});
+            cluster.is_read_only = is_read_only;
+            routed(&repository, route, cluster)
+        };
+        let rollback = work_on("cart", Remediation::Rollback { to_revision: 1 });
+        let error = with_revision("cart:v0")
+            .prepare(&rollback)
+            .await
+            .unwrap_err();
+        assert!(error.to_string().contains("fits the revision"), "{error}");
+        let routed = with_revision("cart:v1");
+        let before = routed.prepare(&rollback).await.unwrap();
+        routed
+            .execute(&claimed("act-1", &rollback, 7), &before, NOW)
+            .await
+            .unwrap();
+        assert_eq!(repository.show(CART).unwrap(), cart(1, 3), "{route:?}");
+    }
+}
+
+#[tokio::test]
+async fn git_route_commits_no_quarantine_that_the_cluster_refuses() {
     let repository = Repository::new();
-    repository.commit("another bad release", &[(CART, &cart(3, 3))]);
-    let with_revision = |image: &str| {
-        let containers =
-            ["proxy:1", image].map(|name| json!({"image": format!("registry.local/{name}")}));
-        let mut cluster = Cluster::new(Ok(json!({})));
-        cluster.revision = json!({"spec": {"containers": containers}});
-        routed(&repository, Route::Git, cluster)
+    let prepare = async |error| {
+        routed(&repository, Route::Git, Cluster::new(Err(error)))
+            .prepare(&work_on("cart", Remediation::Quarantine))
+            .await
     };
-    let rollback = work_on("cart", Remediation::Rollback { to_revision: 1 });
-    let error = with_revision("cart:v0")
-        .prepare(&rollback)
-        .await
-        .unwrap_err();
-    assert!(error.to_string().contains("fits the revision"), "{error}");
-    let routed = with_revision("cart:v1");
-    let before = routed.prepare(&rollback).await.unwrap();
-    routed
-        .execute(&claimed("act-1", &rollback, 7), &before, NOW)
-        .await
-        .unwrap();
-    assert_eq!(repository.show(CART).unwrap(), cart(1, 3));
+    let shared = PortError::refused("cart", "its selector also matches other pods");
+    assert_eq!(prepare(shared.clone()).await, Err(shared));
+    prepare(forbidden()).await.unwrap();
 }
 
 #[tokio::test]

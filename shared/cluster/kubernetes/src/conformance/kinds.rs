@@ -29,6 +29,7 @@ pub(super) async fn all<W: TestCluster + Send + Sync, F: Future<Output = W> + Se
         .await;
         leaves_deployment_of_same_name_alone(&with_workload(seeded(make().await), kind), kind)
             .await;
+        quarantine_selects_its_pods(&with_workload(make().await, kind), kind).await;
         stop_fences_namespace_without_deployments(&with_workload(make().await, kind)).await;
     }
     undo_does_not_delete_volumes(&with_workload(make().await, Kind::StatefulSet)).await;
@@ -106,9 +107,10 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
     let deployment = world.read(&deployment_ref());
     let spec = || world.read(&kind.named("shop", "cart")).unwrap()["spec"].take();
     for (token, remediation) in (1..).step_by(2).zip(catalogue()) {
+        // The autoscaler belongs to the Deployment, and a quarantine would select its pods too.
         let is_refused = matches!(
             (kind, remediation.kind()),
-            (_, R::SetReplicaBounds)
+            (_, R::SetReplicaBounds | R::Quarantine)
                 | (Kind::DaemonSet, R::Scale)
                 | (
                     Kind::Rollout,
@@ -122,7 +124,7 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
         if let Ok(receipt) = answer
             && action.kind().reversibility() != Reversibility::None
         {
-            assert_eq!(spec() == before, action.kind() == R::Quarantine);
+            assert_ne!(spec(), before, "{work:?}");
             act(world, &Work::Undo { action, receipt }, token + 1)
                 .await
                 .unwrap();
@@ -130,6 +132,18 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
         }
     }
     assert_eq!(world.read(&deployment_ref()), deployment);
+}
+
+async fn quarantine_selects_its_pods<W: TestCluster>(world: &W, kind: Kind) {
+    let work = work_on(kind, Remediation::Quarantine);
+    let (action, receipt) = (work.action().clone(), act(world, &work, 1).await.unwrap());
+    let policy = receipt.object.clone();
+    let spec = || world.read(&policy).unwrap()["spec"].take();
+    assert_eq!(spec()["podSelector"]["matchLabels"], json!({"app": "cart"}));
+    act(world, &Work::Undo { action, receipt }, 2)
+        .await
+        .unwrap();
+    assert_eq!(spec(), lifted_spec());
 }
 
 async fn stop_fences_namespace_without_deployments<W: TestCluster>(world: &W) {

@@ -1,0 +1,37 @@
+//! A scene in which two Deployments share the label that one of them selects by.
+
+use super::*;
+
+pub(super) async fn spares_other_workloads_and_is_lifted(scene: &Fixture) {
+    let mut canary = scene.manifest("512Mi", 1);
+    let selector = json!({
+        "matchLabels": {"app": "cart"},
+        "matchExpressions": [{"key": "track", "operator": "In", "values": ["canary"]}],
+    });
+    canary["metadata"]["name"] = json!("cart-canary");
+    canary["spec"]["selector"] = selector.clone();
+    canary["spec"]["template"]["metadata"]["labels"]["track"] = json!("canary");
+    let path = scene.path("/apis/apps/v1", "deployments");
+    let (code, answer) = send_request(&scene.admin, "POST", &path, JSON, &canary).await;
+    assert_eq!(code, 201, "{answer}");
+    scene
+        .assert_refused(Remediation::Quarantine, "Deployment cart-canary")
+        .await;
+
+    let mut action = scene.work(Remediation::Quarantine).action().clone();
+    action.service.name = "cart-canary".into();
+    let isolate = Work::Do {
+        action: action.clone(),
+    };
+    let receipt = scene.act("act-1", 1, &isolate).await;
+    let policy = receipt.object.clone();
+    let selected =
+        async || scene.actuator.get(&policy).await.unwrap()["spec"]["podSelector"].take();
+    assert_eq!(selected().await, selector);
+
+    scene.act("act-2", 2, &Work::Undo { action, receipt }).await;
+    assert_eq!(
+        selected().await,
+        json!({"matchLabels": {"picket.dev/quarantine": "lifted"}})
+    );
+}
