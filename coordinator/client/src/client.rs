@@ -121,6 +121,8 @@ impl CoordinatorClient {
         }
         let tls = identity::tls(&config.ca_pem, &config.cert_pem, &config.key_pem)?;
         let connector = command_connector(&tls);
+        // Other programs link this library. `picket_http::client` would install a TLS provider for
+        // their whole process.
         let http = reqwest::Client::builder()
             .use_preconfigured_tls(tls)
             .https_only(true)
