@@ -10,7 +10,7 @@ use picket_state_machine as rule;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Maximum number of seeds until a fault must be found.
-const SEEDS_MAX: u64 = 100;
+const SEEDS_MAX: usize = 100;
 
 /// The location of the fault.
 #[derive(Clone, Copy, Debug)]
@@ -25,11 +25,7 @@ use PlantedFault::{PermitUnverified, Port, Rule};
 /// Each fault, with the invariants that may reveal it and the first seed to try. That seed is known
 /// to find the fault, which keeps the test fast.
 const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
-    (
-        Rule(rule::Fault::BudgetOutsideCommand),
-        &[Invariant::I4],
-        42,
-    ),
+    (Rule(rule::Fault::BudgetOutsideCommand), &[Invariant::I4], 2),
     (Rule(rule::Fault::PermitReused), &[Invariant::I9], 1),
     (PermitUnverified, &[Invariant::I9], 13),
     (Port(planted::Fault::MonitorSkipped), &[Invariant::I10], 1),
@@ -37,24 +33,35 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
     (
         Rule(rule::Fault::ApprovalOfAnotherDigest),
         &[Invariant::I7],
-        2,
+        3,
     ),
-    (Port(planted::Fault::AbsenceFromRead), &[Invariant::I6], 98),
+    (Port(planted::Fault::AbsenceFromRead), &[Invariant::I6], 12),
     (
         Port(planted::Fault::TargetReadAfterClaim),
         &[Invariant::I8],
-        5,
+        15,
     ),
     (
         Port(planted::Fault::ResumeWrites),
         &[Invariant::I6, Invariant::I8],
         3,
     ),
-    (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 67),
-    (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 15),
+    (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 84),
+    (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 22),
     (Port(planted::Fault::AuditAfterClaim), &[Invariant::I8], 1),
     (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 3),
 ];
+
+/// Returns the number whose multiples are the seeds with the conditions that a fault needs.
+fn seed_step(fault: PlantedFault) -> u64 {
+    match fault {
+        // Even seeds have the smaller budget.
+        Rule(rule::Fault::BudgetOutsideCommand) => 2,
+        // Every fourth seed delays half of the writes beyond their deadline.
+        Port(planted::Fault::AbsenceFromRead) => 4,
+        _ => 1,
+    }
+}
 
 fn plant(fault: Option<PlantedFault>) {
     planted::plant(match fault {
@@ -70,7 +77,8 @@ fn plant(fault: Option<PlantedFault>) {
 
 /// Returns the first seed that finds the fault by one of its invariants, with the finding.
 fn find_seed(fault: PlantedFault, invariants: &[Invariant], first: u64) -> Option<(u64, String)> {
-    (first..first + SEEDS_MAX).find_map(|seed| {
+    let suitable = (first..).filter(|seed| seed.is_multiple_of(seed_step(fault)));
+    suitable.take(SEEDS_MAX).find_map(|seed| {
         plant(Some(fault));
         let outcome = run_seed(seed, false);
         plant(None);
