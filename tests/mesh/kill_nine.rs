@@ -156,6 +156,8 @@ async fn stop_raises_the_fences(run: &DemoRun) {
         "{printed}\n{}",
         run.output_text()
     );
+    let notes = String::from_utf8_lossy(&stopped.stderr);
+    assert_eq!(notes, "", "both actuators report that they skip nothing");
     let stop = operator.status().await.unwrap().stop;
     assert_eq!(
         (
