@@ -7,7 +7,7 @@ use picket_lab::eval::world::{START, World};
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::scenario::Scenario;
 
-/// Runs the whole pipeline for an hour of event time, which takes about three minutes on one core.
+/// Runs the whole pipeline for 70 minutes of event time.
 #[tokio::test]
 async fn agents_earn_phases_and_act_within_them() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever)
@@ -29,6 +29,7 @@ async fn agents_earn_phases_and_act_within_them() {
     );
     assert_eq!(earned.len(), AgentKind::ALL.len());
     for one in &earned {
+        println!("{one}");
         let steps: Vec<_> = one.steps.iter().map(|s| s.to).collect();
         assert_eq!(steps, [Phase::Assist, Phase::Autonomous], "{one}");
         assert!(

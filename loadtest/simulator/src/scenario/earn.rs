@@ -6,10 +6,11 @@ use crate::faults::FaultKind;
 use picket_core::ids::{AgentKind, ClusterName};
 use rand::RngExt as _;
 
-/// Length of a shortened day, in event time.
-pub const EARN_DAY_S: f64 = 60.0;
+/// Length of a shortened day, in event time. Episodes with one cause on one day count as a single
+/// bet, so a day is shorter than the interval between two findings of waste.
+pub const EARN_DAY_S: f64 = 30.0;
 /// Event time that is enough for every agent to reach Autonomous.
-pub const EARN_RUN_S: u64 = 3600;
+pub const EARN_RUN_S: u64 = 4200;
 
 /// Interval between the SRE agent's faults in one cluster, similar to the demo.
 const SRE_EVERY_S: f64 = 32.0;
@@ -153,21 +154,35 @@ impl FaultPlanner {
         }
     }
 
-    /// Plans recurring waste: operators raise the requests again, or scale the idle service up
-    /// again.
+    /// Plans recurring waste: operators raise the requests of one service after the other. The
+    /// idle service stays at zero, because it would have to be watched for two more weeks.
     fn waste(&mut self, cluster: &ClusterName, offset_s: f64, end_s: f64) {
-        for kind in [FaultKind::OverRequested, FaultKind::IdleService] {
-            for service in candidates(kind) {
-                let (mut onset_s, mut lasts_s) = (0.0, FIRST_WASTE_S + offset_s);
-                while onset_s + lasts_s < end_s {
-                    self.plan(kind, cluster, service, onset_s);
-                    if let Some(plan) = self.plans.last_mut() {
-                        plan.natural_s = lasts_s;
-                    }
-                    onset_s += (lasts_s + WASTE_S.1).round();
-                    lasts_s = WASTE_S.0;
-                }
+        for service in candidates(FaultKind::IdleService) {
+            self.plan_waste(FaultKind::IdleService, cluster, service, 0.0, FIRST_WASTE_S);
+        }
+        let kind = FaultKind::OverRequested;
+        let turn_s = (WASTE_S.0 + WASTE_S.1) / candidates(kind).len() as f64;
+        for (turn, service) in candidates(kind).iter().enumerate() {
+            let (mut onset_s, mut lasts_s) = (0.0, FIRST_WASTE_S + offset_s + turn as f64 * turn_s);
+            while onset_s + lasts_s < end_s {
+                self.plan_waste(kind, cluster, service, onset_s, lasts_s);
+                onset_s += (lasts_s + WASTE_S.1).round();
+                lasts_s = WASTE_S.0;
             }
+        }
+    }
+
+    fn plan_waste(
+        &mut self,
+        kind: FaultKind,
+        cluster: &ClusterName,
+        service: &str,
+        onset_s: f64,
+        lasts_s: f64,
+    ) {
+        self.plan(kind, cluster, service, onset_s);
+        if let Some(plan) = self.plans.last_mut() {
+            plan.natural_s = lasts_s;
         }
     }
 }
