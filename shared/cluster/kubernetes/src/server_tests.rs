@@ -29,6 +29,7 @@ use picket_loadtest::store::{ObjectKey, StoreError};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
 
 const START: Timestamp = Timestamp(1_700_000_000_000);
 const TIMEOUT_MS: u64 = 2000;
@@ -371,6 +372,38 @@ async fn sends_token_over_tcp() {
         stranger.list(Kind::Pod, None).await,
         Err(PortError::Unavailable { .. })
     ));
+    server.abort();
+}
+
+#[tokio::test]
+async fn write_succeeds_with_a_renewed_token_without_a_restart() {
+    let world = SimulatedServer::new();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let access = ClusterAccess {
+        url: format!("http://{}", listener.local_addr().unwrap()),
+        token: "".into(),
+        ca_pem: None,
+    };
+    let server =
+        tokio::spawn(axum::serve(listener, router(world.cluster(), tokens())).into_future());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "expired\n").unwrap();
+    let token = picket_files::TokenFile::open(file.path()).unwrap();
+    let objects = ApiObjects::new(client(&access).unwrap(), TIMEOUT_MS).with_token(token);
+    let executor = KubernetesExecutor::new(objects);
+    let answer = executor.fence_all(FencingToken(9)).await;
+    assert!(
+        matches!(answer, Err(PortError::Unavailable { .. })),
+        "{answer:?}"
+    );
+
+    std::fs::write(&file, "writes\n").unwrap();
+    // A file that has just changed may be incomplete, and is not read yet.
+    let a_minute_ago = SystemTime::now() - Duration::from_secs(60);
+    file.as_file().set_modified(a_minute_ago).unwrap();
+    executor.fence_all(FencingToken(9)).await.unwrap();
+    let namespace = world.read(&Kind::namespace("shop")).unwrap();
+    assert_eq!(super::stamp::token(&namespace), Some(FencingToken(9)));
     server.abort();
 }
 
