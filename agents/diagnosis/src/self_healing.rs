@@ -3,11 +3,13 @@
 use crate::engine::Settings;
 use crate::intervals::{every_ms, window_ms};
 use crate::signs::{SUSTAINED_MS, SUSTAINED_REPORTS, change_before, is_standalone};
+use crate::size::remedy;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::ids::ServiceId;
-use picket_core::incident::{ChangeKind, Incident};
+use picket_core::incident::{ChangeEvent, ChangeKind, Incident};
 use picket_core::ports::DiagnosisContext;
+use picket_core::revisions::RollbackRisk;
 use picket_core::severity::has_impact;
 
 /// Errors and latency below this share of the last minute's peak count as receding.
@@ -241,14 +243,18 @@ fn receding(
     })
 }
 
-/// Returns why an operator must decide about a rollback: no reading shows that the impact persists,
-/// and at least one reading is missing. Returns `None` if Picket may decide, and for other causes.
+/// Returns why an operator must decide about a rollback: Picket has rolled back already, or no
+/// reading shows that the impact persists and at least one reading is missing. Returns `None` if
+/// Picket may decide, and for other causes.
 pub(crate) fn manual_rollback_reason(
     cause: Cause,
     service: &ServiceId,
     incident: &Incident,
     context: &DiagnosisContext,
 ) -> Option<String> {
+    if repeats_rollback(cause, service, context) {
+        return Some("it has already been rolled back".to_owned());
+    }
     if cause != Cause::BadDeployment {
         return None;
     }
@@ -274,6 +280,19 @@ pub(crate) fn manual_rollback_reason(
         "no metric shows whether it is recovering, and an operator should decide about a rollback"
             .to_owned()
     })
+}
+
+/// Returns true if the remedy is a rollback of a workload that Picket has just rolled back. Its
+/// previous revision is now the bad release, which a second rollback would restore.
+fn repeats_rollback(cause: Cause, service: &ServiceId, context: &DiagnosisContext) -> bool {
+    let by_picket = |c: &ChangeEvent| c.kind == ChangeKind::PicketRollback && &c.service == service;
+    // A claimed rollback may have been refused, so the cluster must show it too.
+    let shows_rollback = |action| {
+        RollbackRisk::of(&action, context.readings.get(service))
+            .contains(&RollbackRisk::AlreadyRolledBack)
+    };
+    context.changes.iter().any(by_picket)
+        && remedy(cause, service, context).is_some_and(shows_rollback)
 }
 
 fn reports_rarely(service: &ServiceId, context: &DiagnosisContext) -> bool {

@@ -190,22 +190,24 @@ impl Case {
     }
 
     pub(super) fn next_step(&self, diagnosis: &Diagnosis) -> NextStep {
+        let did_not_help = |kind| NextStep::Exhausted(format!("{kind} was tried and did not help"));
         match &diagnosis.verdict {
             Verdict::Abstained { why } => NextStep::Abstain(describe_abstention(why)),
             Verdict::Cause {
                 action: None,
                 cause,
                 ..
-            } => NextStep::Abstain(format!("no remedy for {cause} applies")),
+            } => match cause.remedies() {
+                [only] if self.tried.contains(only) => did_not_help(*only),
+                _ => NextStep::Abstain(format!("no remedy for {cause} applies")),
+            },
             Verdict::Cause { cause, .. } if cause.agent() != self.incident.agent => {
                 NextStep::Abstain(format!("{cause} is handled by the {} agent", cause.agent()))
             }
             Verdict::Cause {
                 action: Some(action),
                 ..
-            } if self.tried.contains(&action.kind()) => {
-                NextStep::Exhausted(format!("{} was tried and did not help", action.kind()))
-            }
+            } if self.tried.contains(&action.kind()) => did_not_help(action.kind()),
             Verdict::Cause {
                 action: Some(action),
                 ..

@@ -106,6 +106,25 @@ fn two_bad_releases_go_back_to_the_healthy_one() {
 }
 
 #[test]
+fn does_not_restore_the_release_that_it_rolled_back() {
+    let mut claimed = second_bad_release();
+    claimed.context.changes.push(ChangeEvent {
+        service: id("cart"),
+        kind: ChangeKind::PicketRollback,
+        at: at(980),
+        what: "roll east/shop/cart back to revision 2".to_owned(),
+    });
+    assert_outcome(&claimed, true, "back to revision 2");
+    let applied = claimed.reads("cart", |r| {
+        let revisions = &mut r.circumstances.history.revisions;
+        revisions.rotate_right(1);
+        revisions[0].number = 5;
+        r.revision = Some((5, 4));
+    });
+    assert_outcome(&applied, false, "already been rolled back");
+}
+
+#[test]
 fn rollback_says_why_it_needs_approval() {
     let no_record = "needs approval: there is no record that revision 3 was healthy";
     assert_outcome(&bad_release(), true, no_record);

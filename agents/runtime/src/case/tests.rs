@@ -172,6 +172,28 @@ fn reports_impossible_action_and_delays_retry() {
     );
 }
 
+#[test]
+fn gives_up_when_the_only_remedy_was_tried() {
+    let without_remedy = Diagnosis {
+        verdict: Verdict::Cause {
+            cause: Cause::BadDeployment,
+            service: ServiceId::new("east", "shop", "cart"),
+            action: None,
+        },
+        ..abstained(Abstention::Stale)
+    };
+    let mut case = case();
+    assert!(matches!(
+        case.next_step(&without_remedy),
+        NextStep::Abstain(_)
+    ));
+    case.tried.insert(RemediationKind::Rollback);
+    assert!(matches!(
+        case.next_step(&without_remedy),
+        NextStep::Exhausted(_)
+    ));
+}
+
 fn abstained(why: Abstention) -> Diagnosis {
     Diagnosis {
         incident: "i".into(),
