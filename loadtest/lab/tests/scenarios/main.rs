@@ -6,6 +6,7 @@ mod earn;
 mod emitter;
 mod large_cluster;
 mod rollback;
+mod targets;
 mod zero;
 
 #[global_allocator]

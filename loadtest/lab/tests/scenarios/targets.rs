@@ -1,0 +1,32 @@
+use picket_lab::eval::world::World;
+use picket_loadtest::disturbance::Disturbance;
+use picket_loadtest::report::score;
+use picket_loadtest::scenario::Scenario;
+
+/// Two runs have 32 faults, the fewest whose p95 is not their maximum.
+const SEEDS: [u64; 2] = [1, 2];
+
+#[tokio::test]
+async fn most_faults_of_the_demo_end_within_two_minutes() {
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever)
+        .await
+        .unwrap()
+        .unwrap();
+    let (duration_s, calm) = (Scenario::Demo.run_s() as i64, Disturbance::default());
+    let mut recoveries_s = Vec::new();
+    for seed in SEEDS {
+        let mut world = World::new(Scenario::Demo, seed, duration_s, &calm, &retriever)
+            .await
+            .unwrap();
+        world.run(duration_s).await.unwrap();
+        let (truths, seen, _) = world.finish().await.unwrap();
+        let kinds = score(&truths, &seen).by_kind.into_values();
+        recoveries_s.extend(kinds.flat_map(|kind| kind.ttr_s));
+    }
+    let fast = recoveries_s.iter().flatten().filter(|s| **s < 120.0);
+    assert_eq!(recoveries_s.len(), 32);
+    assert!(
+        fast.count() * 100 >= recoveries_s.len() * 95,
+        "{recoveries_s:?}"
+    );
+}
