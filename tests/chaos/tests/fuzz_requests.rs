@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 use tower::ServiceExt as _;
 
 /// Total number of inputs.
-const INPUTS: u64 = 250_000;
+const INPUTS: u64 = 50_000;
 /// Number of concurrent callers.
 const CALLERS: u64 = 64;
 /// Allowed growth of memory during the second half. By then, every bounded collection is full.

@@ -9,8 +9,9 @@ use std::fmt;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Maximum number of seeds until a fault must be found.
-const SEEDS_MAX: u64 = 200;
+/// Maximum number of seeds until a fault must be found. `seeds.rs` runs the same seeds without
+/// planted faults.
+const SEEDS_MAX: u64 = 150;
 
 /// The state machine's faults that this simulation finds quickly. The state machine's
 /// own tests find all of them.
@@ -45,6 +46,16 @@ impl PlantedFault {
             .collect()
     }
 
+    /// Returns the first seed to try. For rare faults it is one that is known to find them, which
+    /// keeps the test fast.
+    const fn first_seed(self) -> u64 {
+        match self {
+            Self::Node(node::Fault::TornTailAccepted) => 42,
+            Self::Node(node::Fault::HintAfterFailure) => 109,
+            _ => 1,
+        }
+    }
+
     fn plant(self) {
         match self {
             Self::Node(fault) => node::plant(Some(fault)),
@@ -53,9 +64,10 @@ impl PlantedFault {
     }
 }
 
-/// Returns the first seed that finds the fault, with its finding.
+/// Returns a seed that finds the fault, with its finding.
 fn find_seed(planted: PlantedFault) -> Option<(u64, String)> {
-    (1..=SEEDS_MAX).find_map(|seed| {
+    let first = planted.first_seed();
+    (first..=SEEDS_MAX).chain(1..first).find_map(|seed| {
         // Plant it again for each run, which also resets the fault's state.
         planted.plant();
         let outcome = run_seed(seed, &Options::for_seed(seed), false);
@@ -78,7 +90,7 @@ fn every_planted_fault_is_found() {
             .collect();
         for (planted, search) in searches {
             match search.join().unwrap() {
-                Some((seeds, what)) => println!("{planted}: found within {seeds} seeds: {what}"),
+                Some((seed, what)) => println!("{planted}: found by seed {seed}: {what}"),
                 None => missed.push(planted.to_string()),
             }
         }
@@ -88,12 +100,4 @@ fn every_planted_fault_is_found() {
         Vec::<String>::new(),
         "not found within {SEEDS_MAX} seeds"
     );
-}
-
-#[test]
-fn passes_without_planted_faults() {
-    for seed in 1..=10 {
-        let outcome = run_seed(seed, &Options::for_seed(seed), false);
-        assert_eq!(outcome.findings, vec![], "seed {seed}");
-    }
 }

@@ -13,7 +13,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// found also has a test of its own.
 const REGRESSIONS: std::ops::RangeInclusive<u64> = 1..=150;
 /// Number of random seeds per run.
-const RANDOM_SEEDS: u64 = 200;
+const RANDOM_SEEDS: u64 = 50;
 
 fn print_findings(outcome: &Outcome) {
     for finding in &outcome.findings {

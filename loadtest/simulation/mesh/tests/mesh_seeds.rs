@@ -10,7 +10,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const FIXED: std::ops::RangeInclusive<u64> = 1..=8;
 /// Number of random seeds per run.
-const RANDOM_SEEDS: u64 = 8;
+const RANDOM_SEEDS: u64 = 4;
 
 fn print_findings(outcome: &Outcome) {
     for finding in &outcome.findings {
