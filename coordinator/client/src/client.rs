@@ -273,6 +273,7 @@ impl CoordinatorClient {
         max_bytes: usize,
     ) -> PortResult<Vec<u8>> {
         let name = call.name();
+        tracing::trace!(call = name, "calling the coordinator");
         let waits_ms = if let Call::Read {
             server_waits_ms, ..
         } = call
